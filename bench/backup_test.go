@@ -65,7 +65,7 @@ func measureBackups(b *testing.B, program string, work load.Work) (err error) {
 		return err
 	}
 	c.report(b, "backup", busy, took)
-	took, err = timed(func() error { return c.keyval(b.Context(), "restore", c.file) })
+	took, err = timed(func() error { return c.keyval(b.Context(), "restore", "-no-save", c.file) })
 	if err != nil {
 		return err
 	}

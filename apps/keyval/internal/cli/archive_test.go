@@ -88,7 +88,7 @@ func TestArchiveCommands(t *testing.T) {
 		step{"restore -archive " + dir, "pass its private key.*\nexit code 1"},
 		step{"restore -at 3d -archive " + dir + identity, "(?s)does not have.*r0 to r3.*exit code 1"},
 		step{"restore -dry-run -at r1 -archive " + dir + identity, "change 1, delete 1"},
-		step{"restore -at r1 -archive " + dir + identity, "restored 1 key from revision 1"},
+		step{"restore -no-save -at r1 -archive " + dir + identity, "restored 1 key from revision 1"},
 		step{"get a", "^1\n"},
 		step{"archive prune -before now " + dir + offline, "(?s)purged after TIME stay.*\ndeleted.*r0 to r3"},
 	)
@@ -152,7 +152,7 @@ func TestClusterRestoredFromArchiveExpectsArchiver(t *testing.T) {
 	dir := archived(t, node, nil, "put a 2")
 	play(t, rebuilt,
 		step{"history", ""},
-		step{"restore -at r1 -archive " + dir, "restored 1 key"}, // the base may precede the first report
+		step{"restore -no-save -at r1 -archive " + dir, "restored 1 key"}, // the base may precede the first report
 		step{"status -o json", `"archives":.."name":`},
 		step{"archive verify " + dir, "only other clusters.*copy for tests, run keyval archive forget.*\nexit code 1"},
 	)

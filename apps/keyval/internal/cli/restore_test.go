@@ -15,6 +15,7 @@ import (
 
 // A dry run gives the verdict and the warnings of the restore itself.
 func TestRestoreDryRunAgreesWithRestore(t *testing.T) {
+	t.Chdir(t.TempDir())
 	node, file := serveInMemory(t), "'"+filepath.Join(t.TempDir(), "backup")+"'"
 	run := func(lines ...string) {
 		t.Helper()
@@ -85,21 +86,21 @@ func TestRestoreDryRunCountsKeys(t *testing.T) {
 func TestFullClusterAcceptsItsBackup(t *testing.T) {
 	node, file := serveInMemory(t), " '"+filepath.Join(t.TempDir(), "backup")+"'"
 	play(t, node, step{"settings quota_bytes=200", ""}, step{"put a 1", ""}, step{"put a 2", ""}, step{"backup" + file, ""},
-		step{"quota set -keys 5 jobs/", ""}, step{"restore -dry-run" + file, "keep 1"}, step{"restore" + file, "restored 1 key"},
+		step{"quota set -keys 5 jobs/", ""}, step{"restore -dry-run" + file, "keep 1"}, step{"restore -no-save" + file, "restored 1 key"},
 		step{"quota list", "jobs/"}, // the restore was not exact
 		step{"settings quota_bytes=199", ""}, step{"restore" + file, "(?s)exceeds the cluster's quota.*exit code 1"})
 }
 
-// A watch continues across a restore, but not across a compaction that follows one.
-func TestWatchContinuesAfterRestore(t *testing.T) {
+// A restore changes and deletes keys without events, so a watch fails, and names the cause.
+func TestWatchFailsAfterRestore(t *testing.T) {
 	node, file := serveInMemory(t), "'"+filepath.Join(t.TempDir(), "backup")+"'"
 	for _, step := range []struct{ line, want string }{
 		{"put app/a saved", ""},
 		{"backup " + file, ""},
 		{"put app/a discarded", ""},
-		{"restore " + file, "restored 1 key"},
-		{"watch -since r2 -limit 1 -prefix app/", `(?s)replaced or restored.*app/a +saved\n$`},
-		{"watch -since r2 -limit 1 app/a", `(?s)replaced or restored.*app/a +saved\n$`},
+		{"restore -no-save " + file, "restored 1 key"},
+		{"watch -since r2 -limit 1 -prefix app/", `^keyval: .*replaced or restored.*without -since\nexit code 1`},
+		{"watch -since r2 -limit 1 app/a", `^keyval: .*replaced or restored.*without -since\nexit code 1`},
 		{"put app/a second", ""},
 		{"put app/a third", ""},
 		{"purge -yes app/a", "purged"},
@@ -128,6 +129,7 @@ func play(t *testing.T, node server.Config, steps ...step) (output string) {
 
 // The command that a restore or an import prints brings back the saved state, and nothing of the wrong one.
 func TestUndoIsExact(t *testing.T) {
+	t.Chdir(t.TempDir())
 	staging, dir := serveInMemory(t), t.TempDir()
 	wrong := "'" + filepath.Join(dir, "wrong") + "'"
 	play(t, staging, step{"put app/a staging", ""}, step{"quota set -keys 1 app/", ""}, step{"role add tester", ""},
@@ -156,6 +158,39 @@ func TestUndoIsExact(t *testing.T) {
 	}
 }
 
+// Without a terminal too, only -no-save or a new cluster leaves no way back.
+func TestScriptKeepsAWayBack(t *testing.T) {
+	staging, file := serveInMemory(t), " '"+filepath.Join(t.TempDir(), "backup")+"'"
+	playAll(t, staging, "put test 1", "backup"+file)
+	for name, tt := range map[string]struct {
+		before  []string
+		mistake string
+		saved   int
+	}{
+		"keys":        {[]string{"put order paid"}, "restore", 1},
+		"history":     {[]string{"put order paid", "del order"}, "restore", 1},
+		"lease":       {[]string{"lease grant 1000"}, "restore", 1},
+		"user":        {[]string{"user add anna -no-password"}, "restore -access", 1},
+		"role":        {[]string{"role add shop"}, "restore -access", 1},
+		"import":      {[]string{"put order paid"}, "import -replace -from-etcd http://" + staging.HTTPAddr, 1},
+		"no-save":     {[]string{"put order paid"}, "restore -no-save", 0},
+		"new cluster": {[]string{"user add root -roles root -no-password"}, "restore", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			node := serveInMemory(t)
+			playAll(t, node, tt.before...)
+			if strings.HasPrefix(tt.mistake, "restore") {
+				tt.mistake += file
+			}
+			output := play(t, node, step{tt.mistake, ""})
+			if saved, _ := filepath.Glob("keyval-before-*.backup"); len(saved) != tt.saved || strings.Count(output, "to return to it") != tt.saved {
+				t.Errorf("got the files %q and the output %q, want %d saved states", saved, output, tt.saved)
+			}
+		})
+	}
+}
+
 // An import deletes nothing unless it is told to, and has keys to put in its place.
 func TestImportRefusesToDiscard(t *testing.T) {
 	source := serveInMemory(t)
@@ -171,7 +206,7 @@ func TestImportRefusesToDiscard(t *testing.T) {
 		step{"del invoice", ""},
 		step{from, "(?s)has the earlier versions of deleted keys.*exit code 2"},
 		step{"get -at r1 invoice", "paid"},
-		step{from + " -replace -prefix app/", "imported 1 key"})
+		step{from + " -replace -no-save -prefix app/", "imported 1 key"})
 }
 
 // An identity encrypts the saved state, even if the backup does not need it.

@@ -86,6 +86,7 @@ func etcdSnapshot(t *testing.T, node server.Config) string {
 }
 
 func TestPartialImportChangesAccessOnlyOnRequest(t *testing.T) {
+	t.Chdir(t.TempDir())
 	source := serveWithAdmins(t, "root", "former")
 	play(t, source, step{"put team/color green", ""})
 	node, asRoot := serveEnforcing(t)
@@ -103,6 +104,7 @@ func TestPartialImportChangesAccessOnlyOnRequest(t *testing.T) {
 
 // A second import keeps what etcd has revoked since the first, so it must not report equality.
 func TestImportComparesUsers(t *testing.T) {
+	t.Chdir(t.TempDir())
 	source, node := serveWithAdmins(t, "former"), serveInMemory(t)
 	play(t, source, step{"put color green", ""})
 	from := "import -replace -from-etcd http://" + source.HTTPAddr
@@ -113,6 +115,7 @@ func TestImportComparesUsers(t *testing.T) {
 }
 
 func TestRestoreNamesAccess(t *testing.T) {
+	t.Chdir(t.TempDir())
 	node, file := serveWithAdmins(t, "anna", "former"), " '"+filepath.Join(t.TempDir(), "backup")+"'"
 	play(t, node, step{"token add ci -user anna", ""}, step{"token add leaked -user anna", ""}, step{"backup" + file, ""},
 		step{"token revoke 4", ""}, step{"user delete former", ""}, step{"user add new -no-password", ""})
@@ -123,6 +126,7 @@ func TestRestoreNamesAccess(t *testing.T) {
 }
 
 func TestUndoOutlastsTheLogin(t *testing.T) {
+	t.Chdir(t.TempDir())
 	dir := t.TempDir()
 	file := func(name string) string { return " '" + filepath.Join(dir, name) + "'" }
 	staging, asStaging := serveEnforcing(t)
@@ -143,6 +147,7 @@ func TestUndoOutlastsTheLogin(t *testing.T) {
 }
 
 func TestRestoreSaysToRenewJoinTokens(t *testing.T) {
+	t.Chdir(t.TempDir())
 	node, file := serveWithAdmins(t, "anna"), " '"+filepath.Join(t.TempDir(), "backup")+"'"
 	const advice = "keyval token join"
 	play(t, node, step{"token join", ""}, step{"backup" + file, ""})

@@ -118,8 +118,8 @@ func TestRestorePromptsAndCanBeUndone(t *testing.T) {
 	term.shows("has changed since it was verified")
 	check(n.has("precious", "data"))
 	do("restore staging.backup </dev/null", "restored 1 key", "code=0")
-	if found := saved(); len(found) != 1 {
-		t.Errorf("got the saved states %v, want none from -no-save or a script", found)
+	if found := saved(); len(found) != 2 {
+		t.Errorf("got the saved states %v, want one more from the script, and none from -no-save", found)
 	}
 
 	do("-version; cat staging.backup | \"$KEYVAL\" restore /dev/stdin", "restored 1 key", "code=0")

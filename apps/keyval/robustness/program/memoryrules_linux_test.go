@@ -78,7 +78,7 @@ func TestMemoryRules(t *testing.T) {
 	c.install(1)
 	c.checkNodes("install with all changed")
 	c.checkCommands()
-	c.checkCommand("restore", c.command("restore", "-timeout="+patience.String(), "full"), streamingMemory)
+	c.checkCommand("restore", c.command("restore", "-no-save", "-timeout="+patience.String(), "full"), streamingMemory)
 	c.checkNodes("restore with all changed")
 }
 

@@ -148,7 +148,7 @@ func TestHeldHistoryYieldsToRestore(t *testing.T) {
 		t.Fatalf("after a refusal, the history has %d bytes, want all of it", got)
 	}
 	c.expectNote(0, "leaving out the revisions before", "restore", "-dry-run", long)
-	c.expectNote(0, "leaving out the revisions before", "restore", long)
+	c.expectNote(0, "leaving out the revisions before", "restore", "-no-save", long)
 	if u := c.leader().mustStatus().Usage; !u.HistoryHeld || u.HistoryBytes > 64<<20 {
 		t.Errorf("after the restore: got %d bytes of history and held %t, want the usual size and a hold", u.HistoryBytes, u.HistoryHeld)
 	}
@@ -174,7 +174,7 @@ func TestUsualHistoryYieldsToRestore(t *testing.T) {
 	}
 	file := filepath.Join(c.dir, "own.backup")
 	c.keyval("backup", file)
-	c.expectNote(0, "leaving out the revisions before", "restore", file)
+	c.expectNote(0, "leaving out the revisions before", "restore", "-no-save", file)
 	if got := c.keyval("get", "report-19"); strings.TrimSpace(got) != value {
 		t.Errorf("after the restore: got %d bytes, want %d", len(got), len(value))
 	}
@@ -187,7 +187,7 @@ func TestLogBackupBeforeARestore(t *testing.T) {
 	c := startCluster(t, "wal", 1)
 	n := c.nodes[0]
 	n.put("precious", "data")
-	c.keyval("restore", large)
+	c.keyval("restore", "-no-save", large)
 	kill9(n)
 	// Without its timeline, the node looks as if it had died while applying the restore.
 	if err := os.RemoveAll(filepath.Join(n.dir, "timeline")); err != nil {

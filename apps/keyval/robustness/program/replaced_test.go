@@ -47,9 +47,8 @@ func TestClientsDetectReplacedCluster(t *testing.T) {
 	if _, err := kv.Get(t.Context(), "a/new"); err != nil {
 		t.Errorf("a read of all that was seen: %v", err)
 	}
-	await(t, "the watch to go on", func() error { return printed(watch, "a/new") })
-	if text := watch.Stderr.String(); strings.Count(text, "replaced or restored") != 1 {
-		t.Errorf("the watch said %q, want once that the cluster was replaced or restored", text)
+	if code := watch.Code(t); code != 1 || !strings.Contains(watch.Stderr.String(), "replaced or restored") {
+		t.Errorf("the watch ended with %d: %s", code, watch.Stderr.String())
 	}
 	await(t, "the election to be open", func() error { return printed(observer, "no leader") })
 	if code := leader.Code(t); code != 1 || !strings.Contains(leader.Stderr.String(), "replaced or restored") {

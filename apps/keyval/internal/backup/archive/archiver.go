@@ -32,7 +32,8 @@ type Options struct {
 	// Name is what the cluster calls the archive.
 	Name string
 	// Recipients are the age public keys to which all objects are encrypted. Without any, Run refuses an
-	// archive that was encrypted, unless Plaintext is set.
+	// archive that was encrypted, unless Plaintext is set. With them, it refuses one that holds plain text,
+	// unless that was encrypted last.
 	Recipients []string
 	Plaintext  bool
 	// ServerEncryption is whether the store asks its server to encrypt the objects. If it is nil, Run
@@ -168,7 +169,7 @@ func (a *archiver) configure(listed *Archive, cluster string) error {
 	a.status.configure(a.settings, false)
 	a.Logger.Info("starting the archiver", "keep", a.settings.keep.String(), "interval", a.settings.interval.String())
 	if !a.settings.encrypted {
-		a.Logger.Warn("the archive is not encrypted: use -recipient, unless all who can read it may see all values")
+		a.Logger.Warn("the archive is not encrypted: use -recipient with a new URL, unless all who can read it may see all values")
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 )
@@ -102,14 +103,25 @@ func (a *Archive) settingsFor(cluster string, o Options) settings {
 	return settings{cmp.Or(o.Keep, before.keep), cmp.Or(o.Interval, before.interval), len(o.Recipients) > 0, o.ServerEncryption != nil && *o.ServerEncryption}
 }
 
-// checkEncryption refuses options that would end an encryption by omission. Keys are never taken from the
-// store, because all who can write to it could then read the data.
+// hasPlaintext reports whether the names in a folder show that it has objects that are not encrypted.
+func (f *folder) hasPlaintext() bool {
+	if notes := f.notesOf(noteSettings); notes != nil {
+		return len(f.objects) > 0 && !notes[0].settings().encrypted
+	}
+	return slices.ContainsFunc(f.bases(), func(base *object) bool { return base.hash == 0 })
+}
+
+// checkEncryption refuses options that would end an encryption by omission, or begin one beside plain text. Keys
+// are never taken from the store, because all who can write to it could then read the data.
 func (a *Archive) checkEncryption(cluster string, o Options) error {
 	before, omitted := a.settingsOf(cluster), len(o.Recipients) == 0 && !o.Plaintext
 	r, folders := a.reported[cluster], a.newestFolders(cluster)
 	existed := !r.From.IsZero() || r.KeepSeconds > 0 && len(folders) == 0 // a rebuilt cluster knows no times
 	emptied := existed && !slices.ContainsFunc(folders, (*folder).showsEncryption)
+	begins := len(o.Recipients) > 0 && !before.encrypted
 	switch {
+	case begins && slices.ContainsFunc(slices.Collect(maps.Values(a.folders)), (*folder).hasPlaintext):
+		return errors.New("the archive holds plain text, which would stay readable without the key: use -recipient with a new URL; once that archive has a base, delete this one, and run keyval archive forget with its URL")
 	case omitted && before.encrypted:
 		return errors.New("the archive is encrypted: pass its public keys with -recipient, or -recipient none to store all data in plain text from now on")
 	case omitted && emptied:

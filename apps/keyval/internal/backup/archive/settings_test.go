@@ -1,6 +1,8 @@
 package archive
 
 import (
+	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -94,6 +96,60 @@ func TestNoteFormat(t *testing.T) {
 	}
 }
 
+func encrypting() Options {
+	return Options{Recipients: []string{must(age.GenerateX25519Identity()).Recipient().String()}, ServerEncryption: new(false)}
+}
+
+// A lateListing is a store that seems empty at first, as it does to two archivers that start at once.
+type lateListing struct {
+	*memoryStore
+	listed atomic.Bool
+}
+
+func (s *lateListing) List(ctx context.Context, prefix string, visit func(string)) error {
+	if !s.listed.Swap(true) {
+		return nil
+	}
+	return s.memoryStore.List(ctx, prefix, visit)
+}
+
+func TestEncryptionDoesNotBeginBesidePlaintext(t *testing.T) {
+	for name, tt := range map[string]struct {
+		meanwhile func(t *testing.T, c *fakeCluster, s *memoryStore) *fakeCluster
+		refused   bool
+	}{
+		"restarted":       {func(_ *testing.T, c *fakeCluster, _ *memoryStore) *fakeCluster { return c }, true},
+		"rebuilt":         {func(*testing.T, *fakeCluster, *memoryStore) *fakeCluster { return newCluster("TWO") }, true},
+		"earlier release": {func(_ *testing.T, c *fakeCluster, s *memoryStore) *fakeCluster { s.flatten(); return c }, true},
+		"only segments": {func(_ *testing.T, c *fakeCluster, s *memoryStore) *fakeCluster {
+			s.remove(matching(`base$`))
+			return c
+		}, true},
+		"only notes": {func(_ *testing.T, c *fakeCluster, s *memoryStore) *fakeCluster {
+			s.remove(matching(`(base|log)$`))
+			return c
+		}, false},
+		"already encrypts": {func(t *testing.T, c *fakeCluster, s *memoryStore) *fakeCluster {
+			archiveWrites(t, c, &lateListing{memoryStore: s}, encrypting(), 2)
+			return c
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t *testing.T, c *fakeCluster, s *memoryStore) {
+				archiveWrites(t, c, s, Options{}, 2)
+				if c = tt.meanwhile(t, c, s); !tt.refused {
+					archiveWrites(t, c, s, encrypting(), 2)
+					return
+				}
+				before := len(s.objects)
+				if wantError(t, start(t, c, s, encrypting())(), "holds plain text.*new URL"); len(s.objects) != before {
+					t.Error("the refused start has changed the archive")
+				}
+			})
+		})
+	}
+}
+
 func TestEncryptionOutlastsOverlappingArchiver(t *testing.T) {
 	for _, headStart := range []time.Duration{100 * time.Millisecond, 2 * time.Second} {
 		t.Run(headStart.String(), func(t *testing.T) {
@@ -101,7 +157,7 @@ func TestEncryptionOutlastsOverlappingArchiver(t *testing.T) {
 				plain := make(chan func() error, 1)
 				go func() { plain <- start(t, c, s, Options{}) }()
 				time.Sleep(headStart)
-				archiveWrites(t, c, s, Options{Recipients: []string{must(age.GenerateX25519Identity()).Recipient().String()}}, 3)
+				archiveWrites(t, c, &lateListing{memoryStore: s}, encrypting(), 3)
 				c.write(3, time.Second)
 				must(0, (<-plain)())
 				wantError(t, start(t, c, s, Options{})(), "is encrypted")

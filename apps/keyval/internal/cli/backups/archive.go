@@ -74,7 +74,8 @@ second. It also stores a full backup, the base, every day, and deletes what is o
 a machine outside the cluster, with the archive permission. A base passes through a file in TMPDIR.
 
 Without -keep or -interval, an existing archive keeps its own. An encrypted archive needs -recipient at each
-start, and one with server-side encryption needs the sse parameter. The value none ends either.
+start, and one with server-side encryption needs the sse parameter. The value none ends either. An archive
+that holds plain text cannot begin to use -recipient: start a new one.
 
 It exits if the cluster or the store fails at the start, or if the cluster refuses its token. It retries
 after other failures, and keyval doctor reports them.

@@ -100,7 +100,7 @@ func (f *ArchiveSource) save(ctx context.Context, s *session.Session, file strin
 	if to.Identity != "" {
 		s.Note("the backup is encrypted with the archive's key: restore it with -identity, or decrypt it with age")
 	}
-	return makeBackup(ctx, s, file, func(w io.Writer) (d fsm.Description, err error) {
+	return makeBackup(ctx, s, file, to, func(w io.Writer) (d fsm.Description, err error) {
 		r, err := f.Restore(ctx, s, keys)
 		if err != nil {
 			return d, err

@@ -2,6 +2,7 @@ package backups
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,8 +23,10 @@ import (
 
 const backupAbout = `The backup holds keys, leases, settings, users and roles at a single revision; clients can keep
 writing meanwhile. FILE appears only when it is complete, and only you can read it. Use - to write to
-standard output. The default name contains the current time. An existing FILE is overwritten, with a note on
-standard error, and keeps its permissions. Restore it with keyval restore FILE.
+standard output. The default name contains the current time. Restore it with keyval restore FILE.
+
+An existing FILE is overwritten, unless it is a backup of another cluster, or is ahead of the new one. The
+command then keeps it, writes beside it, and exits with 1. It overwrites a file that it cannot decrypt.
 
 A backup includes the hashes of passwords and tokens. Use -passphrase-file or -recipient to
 encrypt it in the age format.
@@ -76,7 +79,7 @@ func backupCommand() *cmdline.Command {
 			}
 			asUser := user != "" || passwordFile != ""
 			fromCluster := func() error {
-				return makeBackup(ctx, s, file, func(w io.Writer) (fsm.Description, error) { return replace.EncryptedBackup(ctx, s, w, &to, options) })
+				return makeBackup(ctx, s, file, &to, func(w io.Writer) (fsm.Description, error) { return replace.EncryptedBackup(ctx, s, w, &to, options) })
 			}
 			switch err := from.Check(cmd, "-at", "-identity"); {
 			case err != nil:
@@ -126,7 +129,8 @@ func backupSubcommands() []*cmdline.Command {
 	}
 }
 
-func makeBackup(ctx context.Context, s *session.Session, file string, backup func(io.Writer) (fsm.Description, error)) error {
+// makeBackup writes a backup to a file. The backup is encrypted with keys, which may also decrypt the file that is there.
+func makeBackup(ctx context.Context, s *session.Session, file string, keys *replace.AgeOptions, backup func(io.Writer) (fsm.Description, error)) error {
 	var d fsm.Description
 	write := func(w io.Writer) (err error) {
 		d, err = backup(w)
@@ -135,8 +139,19 @@ func makeBackup(ctx context.Context, s *session.Session, file string, backup fun
 	if s.NamesStdout(file) {
 		return s.WriteBinary(write)
 	}
-	if err := s.WriteFile(ctx, file, write); err != nil {
-		return err
+	var kept error
+	place := func(existing string) string {
+		why := reasonToKeep(ctx, s, existing, d, keys)
+		if why == "" {
+			return existing
+		}
+		beside := nameBeside(ctx, s, existing, d, keys)
+		kept = fmt.Errorf("kept %s, because %s; wrote %s instead: %s at revision %d; if the cluster has lost data, see keyval restore -h, and otherwise move or delete %[1]s",
+			file, why, beside, session.KeyCount(d.Keys), d.Revision)
+		return beside
+	}
+	if err := s.WriteFileWith(ctx, file, session.FileOptions{Private: true, Place: place}, write); err != nil || kept != nil {
+		return cmp.Or(err, kept)
 	}
 	return s.Result(session.Fields{"file": file, "cluster_id": d.ClusterID, "keys": d.Keys, "revision": d.Revision}, "wrote", file+":", session.KeyCount(d.Keys), "at revision", d.Revision)
 }

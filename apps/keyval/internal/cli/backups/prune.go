@@ -135,6 +135,8 @@ func backupsBeside(ctx context.Context, s *session.Session, b storedBackup, patt
 	return own, nil
 }
 
+var errNoCluster = errors.New("the backup names no cluster")
+
 func readStored(ctx context.Context, s *session.Session, name string, from *replace.AgeOptions) (b storedBackup, err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -147,7 +149,7 @@ func readStored(ctx context.Context, s *session.Session, name string, from *repl
 	}
 	d, err := describe(ctx, s, f, from)
 	if err == nil && d.ClusterID == "" {
-		err = errors.New("the backup names no cluster")
+		err = errNoCluster
 	}
 	return storedBackup{d, name, info.ModTime()}, err
 }

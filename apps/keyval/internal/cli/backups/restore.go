@@ -29,9 +29,9 @@ and restore into it.
 
 It first names each user and role that gains or loses access, or whose access differs from the backup's.
 
-At a terminal, it shows what would change and asks. It then saves the current state to a new file in
-the current directory, and prints the command that returns to it. With standard input or error
-redirected, it does neither, but takes -save. A passphrase or -identity also encrypts the saved file.
+At a terminal, it shows what would change and asks. Unless the cluster is new and empty, it always saves
+the current state to a new file first, and prints the command that returns to it. If it cannot, it changes
+nothing. A passphrase or -identity also encrypts the saved file.
 
 Revisions continue above those of the cluster and of the backup. In a new cluster they jump far ahead,
 above any that the old one can have reached. Watchers are told that they have missed events, and

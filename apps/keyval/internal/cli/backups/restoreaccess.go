@@ -72,7 +72,7 @@ func (r *restorer) compareAccess(now client.AccessRules) []accessdiff.Change {
 
 // recheckAccess refuses to undo a revocation that was made while the command asked or saved.
 func (r *restorer) recheckAccess(ctx context.Context) error {
-	if !r.Options.Access || !r.Inspects() {
+	if !r.Options.Access {
 		return nil
 	}
 	now, err := r.AccessRules(ctx)
@@ -102,7 +102,7 @@ func (r *restorer) prepareUndo(ctx context.Context, self api.Self, now client.Ac
 		r.Note("warning: to undo this restore, you must first log in that way, as a user who is root both now and in the backup")
 	case r.dryRun:
 		r.Note("if the restore saves the present state, %v also gains a login for the undo, which is valid for a day", accessdiff.User(self.Name))
-	case r.Saves():
+	case r.Saves(ctx):
 		return r.addUndoLogin(ctx, client.Login{Endpoints: r.Endpoints, Authority: to.Login.Authority, CA: to.Login.CA, User: self.Name})
 	}
 	return nil

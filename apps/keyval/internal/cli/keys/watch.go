@@ -19,8 +19,8 @@ const watchAbout = `Without KEY or a range, watches all keys. Each change is pri
 fail, with an ID that you can pass to -since to resume. Ctrl-C ends the watch with exit code 0. If no node
 is available, the command reports that on standard error and waits, forever or until an explicit -timeout.
 
-If the cluster is replaced or restored, the command reports that too, prints the current keys, and
-continues with their changes.
+It exits with 1 if it would miss changes: after a compaction, or if the cluster is replaced or restored.
+Then read the keys again, and start a new watch.
 
 ` + session.MomentAbout
 
@@ -125,22 +125,18 @@ func watch(ctx context.Context, s *session.Session, r client.Range, since string
 		begin = client.AfterRevision(now)
 	}
 	err := w.follow(ctx, begin)
-	for errors.Is(err, client.ErrReplaced) || w.endedByRestore(ctx, err) {
-		s.Note("%s: printing the current keys, then their changes", whyResync(err, since))
-		since = ""
-		if begin, err = w.resync(ctx); err == nil {
-			err = w.follow(ctx, begin)
-		}
-	}
 	if errors.Is(err, errLimit) || errors.Is(ctx.Err(), context.Canceled) && !errors.As(context.Cause(ctx), new(*session.UnreachableError)) {
 		return nil
 	}
-	if errors.Is(err, client.ErrCompacted) { // the node's advice is meant for HTTP clients
+	remedy := "watch without -since"
+	if since == "" {
+		remedy = "start it again"
+	}
+	switch {
+	case errors.Is(err, client.ErrReplaced) || w.endedByRestore(ctx, err):
+		return fmt.Errorf("%s; read the keys again with keyval list, and %s", whyReplaced(err, since), remedy)
+	case errors.Is(err, client.ErrCompacted): // the node's advice is meant for HTTP clients
 		why, _, _ := strings.Cut(session.Cause(err), ". Read the keys again")
-		remedy := "watch without -since"
-		if since == "" {
-			remedy = "start it again"
-		}
 		return fmt.Errorf("%s; %s, and see earlier changes with keyval history", why, remedy)
 	}
 	return err
@@ -160,15 +156,15 @@ func (w *watcher) endedByRestore(ctx context.Context, err error) bool {
 	return false
 }
 
-// whyResync explains the error of a watch in a cluster that was replaced or restored. since is the ID
+// whyReplaced explains the error of a watch in a cluster that was replaced or restored. since is the ID
 // that the user gave, or "". A typo in it looks the same as an ID from before a restore.
-func whyResync(err error, since string) string {
+func whyReplaced(err error, since string) string {
 	text, _, _ := strings.Cut(since, ".")
 	revision, _ := strconv.ParseUint(text, 10, 64) // 0 for ""
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.NewestRevision != nil && *refused.NewestRevision < revision {
-		return fmt.Sprintf("warning: -since r%d does not exist yet, or is from before the cluster was replaced or restored; the cluster is at r%d", revision, *refused.NewestRevision)
+		return fmt.Sprintf("-since r%d does not exist yet, or is from before the cluster was replaced or restored: the cluster is at r%d", revision, *refused.NewestRevision)
 	}
-	return "the cluster was replaced or restored, so earlier events no longer apply"
+	return "the cluster was replaced or restored, so this watch has missed changes and deletions"
 }
 
 // watcher prints the changes in a range.
@@ -192,32 +188,6 @@ func (w *watcher) follow(ctx context.Context, begin client.WatchOption) error {
 		}
 	}
 	return nil
-}
-
-// resync prints the current keys and returns where to resume watching. Without -timeout it retries
-// forever, as the watch does.
-func (w *watcher) resync(ctx context.Context) (client.WatchOption, error) {
-	for {
-		now, err := w.list(ctx)
-		if !errors.Is(err, client.ErrUnavailable) || w.TimeoutGiven || ctx.Err() != nil {
-			return client.AfterRevision(now), err
-		}
-	}
-}
-
-func (w *watcher) list(ctx context.Context) (revision uint64, err error) {
-	for page, err := range w.List(ctx, w.keys, client.Linearizable()) {
-		if err != nil {
-			return 0, err
-		}
-		revision = page.Revision
-		for _, kv := range page.Items {
-			if err := w.emit(api.Event{Type: api.EventPut, ID: strconv.FormatUint(kv.ModRevision, 10), KeyValue: kv}); err != nil {
-				return 0, err
-			}
-		}
-	}
-	return revision, nil
 }
 
 func (w *watcher) emit(e api.Event) error {

@@ -25,6 +25,14 @@ type AgeOptions struct {
 	keys      []age.Identity  // the cached contents of identity
 	Opened    []age.Recipient // encrypt to the identities that have decrypted a file
 	Decrypted bool            // whether a file was encrypted
+	noPrompt  bool
+}
+
+// WithoutPrompt returns a copy that decrypts only with the keys that were given, and asks for no passphrase.
+func (o *AgeOptions) WithoutPrompt() *AgeOptions {
+	c := *o
+	c.noPrompt = true
+	return &c
 }
 
 // PassphraseSetting returns the flag that names a file with a passphrase.
@@ -186,7 +194,7 @@ func (o *AgeOptions) Identities(ctx context.Context, s *session.Session) ([]age.
 	if o.Identity != "" {
 		return o.privateKeys(s)
 	}
-	if o.Passphrase == "" && !s.Questions.OnTerminal() {
+	if o.Passphrase == "" && (o.noPrompt || !s.Questions.OnTerminal()) {
 		return nil, fmt.Errorf("the backup is encrypted: pass its passphrase with -passphrase-file, or its private key with -identity")
 	}
 	secret, err := o.secret(ctx, s)

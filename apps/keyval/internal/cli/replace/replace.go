@@ -20,6 +20,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -35,7 +36,7 @@ type Gate struct {
 
 // A Replacement is a state that is to replace the cluster's.
 type Replacement struct {
-	// Backup describes the state. It can be zero if the gate does not [gate.inspects] it: the cluster
+	// Backup describes the state. It can be zero if the gate does not inspect it: the cluster
 	// then checks the size after the upload.
 	Backup  fsm.Description
 	Options client.RestoreOptions
@@ -53,8 +54,8 @@ type Replacement struct {
 func (g *Gate) Flags() []*cmdline.Setting {
 	return []*cmdline.Setting{
 		session.YesSetting(&g.yes),
-		{Name: "save", Arg: "FILE", NoEnv: true, Usage: "first save the current state to this new file", Parse: cmdline.Text(&g.SaveTo, cmdline.CheckFile)},
-		{Name: "no-save", NoEnv: true, Usage: "do not save the current state at a terminal", Parse: cmdline.Bool(&g.noSave)},
+		{Name: "save", Arg: "FILE", NoEnv: true, Usage: "first save the current state to this new file", Shown: "one in the current directory", Parse: cmdline.Text(&g.SaveTo, cmdline.CheckFile)},
+		{Name: "no-save", NoEnv: true, Usage: "do not save the current state first, which gives up the way back", Parse: cmdline.Bool(&g.noSave)},
 	}
 }
 
@@ -73,11 +74,27 @@ func (g *Gate) Open(s *session.Session, dryRun bool) error {
 // Asks reports whether the user will be asked to confirm.
 func (g *Gate) Asks() bool { return g.Questions.OnTerminal() && !g.yes }
 
-// Saves reports whether the old state will be saved.
-func (g *Gate) Saves() bool { return g.SaveTo != "" || g.Questions.OnTerminal() && !g.noSave }
+// Saves reports whether the old state would be saved now.
+func (g *Gate) Saves(ctx context.Context) bool { return g.SaveTo != "" || !g.noSave && !g.isNew(ctx) }
 
-// Inspects reports whether [gate.admit] needs a description of the new state.
-func (g *Gate) Inspects() bool { return g.Asks() || g.Saves() }
+// isNew reports whether the cluster is known to have nothing to lose: no keys, history or leases, and no
+// user or role but root.
+func (g *Gate) isNew(ctx context.Context) bool {
+	checked, err := g.Fits(ctx, 0, 0, client.RestoreOptions{})
+	if err != nil {
+		return false
+	}
+	if h, err := ReadHoldings(ctx, g.Session, checked); err != nil || h != (Holdings{}) {
+		return false
+	}
+	rules, err := g.AccessRules(ctx)
+	return err == nil &&
+		!slices.ContainsFunc(rules.Users, func(u api.User) bool { return u.Name != access.Root }) &&
+		!slices.ContainsFunc(rules.Roles, func(r api.Role) bool { return r.Name != access.Root })
+}
+
+// Inspects reports whether [Gate.Admit] needs a description of the new state.
+func (g *Gate) Inspects(ctx context.Context) bool { return g.Asks() || g.Saves(ctx) }
 
 // Check is all that a dry run does: it returns an error if r does not fit, and says what would be lost.
 func (g *Gate) Check(ctx context.Context, r *Replacement) error {
@@ -109,7 +126,7 @@ func (g *Gate) Admit(ctx context.Context, r *Replacement) error {
 			return err
 		}
 	}
-	if !g.Saves() {
+	if !g.Saves(ctx) {
 		return nil
 	}
 	saved, err := g.save(ctx, r)

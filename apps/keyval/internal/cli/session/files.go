@@ -89,6 +89,20 @@ func (s *Session) ReadAll(name string) (b []byte, err error) {
 // WriteFile calls write to produce the contents of file. A regular file is replaced atomically, with a note.
 // Symbolic links are followed and kept, and a pipe or a device is written to directly.
 func (s *Session) WriteFile(ctx context.Context, file string, write func(io.Writer) error) error {
+	return s.WriteFileWith(ctx, file, FileOptions{}, write)
+}
+
+// FileOptions say what happens to a regular file that exists. By default it is replaced, and keeps its permissions.
+type FileOptions struct {
+	// Private makes the new file readable only by its owner.
+	Private bool
+	// Place is called with the existing file's path once the new contents are complete. It returns that
+	// path to replace the file, or another one in the same directory.
+	Place func(existing string) string
+}
+
+// WriteFileWith is [Session.WriteFile] with options.
+func (s *Session) WriteFileWith(ctx context.Context, file string, o FileOptions, write func(io.Writer) error) error {
 	info, err := os.Stat(file)
 	switch {
 	case err == nil && s.isStdout(info):
@@ -105,11 +119,22 @@ func (s *Session) WriteFile(ctx context.Context, file string, write func(io.Writ
 		return CannotWrite(file, err)
 	}
 	mode := os.FileMode(0o600)
-	if info != nil {
+	if info != nil && !o.Private {
 		mode = info.Mode().Perm()
 	}
-	err = replaceFile(file, target, mode, write)
-	if err == nil && info != nil && info.Size() > 0 { // mktemp creates an empty file
+	temp, err := writeTemp(file, target, mode, write)
+	if err != nil {
+		return err
+	}
+	place := target
+	if info != nil && o.Place != nil {
+		place = o.Place(target)
+	}
+	if err := os.Rename(temp, place); err != nil {
+		return errors.Join(err, os.Remove(temp))
+	}
+	err = files.SyncParent(place)
+	if err == nil && info != nil && info.Size() > 0 && place == target { // mktemp creates an empty file
 		s.Note("overwrote %s, which was last modified at %s", file, ZonedTime(info.ModTime()))
 	}
 	return err
@@ -180,22 +205,19 @@ func writeInto(ctx context.Context, file string, write func(io.Writer) error) er
 	}
 }
 
-// replaceFile replaces target atomically. Errors mention file, the name that the user gave.
-func replaceFile(file, target string, mode os.FileMode, write func(io.Writer) error) error {
+// writeTemp writes a temporary file beside target, and returns its name. Errors mention file, the name that
+// the user gave.
+func writeTemp(file, target string, mode os.FileMode, write func(io.Writer) error) (string, error) {
 	dir, name := filepath.Split(target)
 	f, err := os.CreateTemp(cmp.Or(dir, "."), name+".*.tmp")
 	if err != nil {
-		return CannotWrite(file, err)
+		return "", CannotWrite(file, err)
 	}
 	to := bufio.NewWriter(&files.SyncingWriter{File: f})
-	err = errors.Join(write(to), to.Flush(), f.Chmod(mode), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), target)
+	if err := errors.Join(write(to), to.Flush(), f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return "", errors.Join(err, os.Remove(f.Name()))
 	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return files.SyncParent(target)
+	return f.Name(), nil
 }
 
 // maxLinks limits a chain of symbolic links, as on Linux.

@@ -153,7 +153,7 @@ func (i *etcdImport) obstacle(ctx context.Context) (string, error) {
 // pass takes the import through the gate.
 func (i *etcdImport) pass(ctx context.Context, from etcdsource.Contents) error {
 	r := &i.replacement
-	if i.gate.Inspects() { // otherwise etcd is read only once, which keeps the outage short
+	if i.gate.Inspects(ctx) { // otherwise etcd is read only once, which keeps the outage short
 		change, err := i.inspect(ctx, from)
 		if err != nil {
 			return err

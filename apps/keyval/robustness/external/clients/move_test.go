@@ -97,7 +97,7 @@ func TestMigrationFromEtcd(t *testing.T) {
 		leader.Kill()
 		close(killed)
 	}()
-	c.keyval(t, "import", "-replace", from)
+	c.keyval(t, "import", "-replace", "-no-save", from)
 	<-killed
 	leader.Start(t)
 	c.nodes.AwaitReady(t)
@@ -173,7 +173,7 @@ func TestMigrationOverQuota(t *testing.T) {
 		t.Errorf("merge = %q, %v; want a failure after some keys, with %q", got, err, want)
 	}
 
-	got = c.keyval(t, "import", "-replace", from)
+	got = c.keyval(t, "import", "-replace", "-no-save", from)
 	for _, want := range []string{"imported 400 keys", "but quota_bytes is 350000", `prefix "key/" exceed its quota`} {
 		if !strings.Contains(got, want) {
 			t.Errorf("import printed %q, want %q", got, want)

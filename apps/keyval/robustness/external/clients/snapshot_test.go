@@ -71,7 +71,7 @@ func TestSnapshot(t *testing.T) {
 			t.Errorf("the setting or the right is missing from\n%s", said)
 		}
 		to.mustEtcdctl(t, "role", "delete", "ops") // the cluster has users now, so the role is added on its own
-		if said := to.keyval(t, "import", "-replace", "-from-etcd", file) + to.keyval(t, "role", "list"); !strings.Contains(said, "skipped 1 token") || !strings.Contains(said, "backup") {
+		if said := to.keyval(t, "import", "-replace", "-no-save", "-from-etcd", file) + to.keyval(t, "role", "list"); !strings.Contains(said, "skipped 1 token") || !strings.Contains(said, "backup") {
 			t.Errorf("a second import says %s", said)
 		}
 	})

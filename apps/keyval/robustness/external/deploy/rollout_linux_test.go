@@ -126,7 +126,7 @@ func TestPageAfterRotation(t *testing.T) {
 	}
 	r.must("kubectl exec keyval-0 -- keyval put color green")
 	r.must("kubectl exec keyval-0 -- keyval backup - > today.backup")
-	const restore = "kubectl exec -i keyval-0 -- keyval restore -access - < today.backup"
+	const restore = "kubectl exec -i keyval-0 -- keyval restore -access -no-save - < today.backup"
 	r.must(restore)
 	r.follow("Renew the join token")
 	r.follow("Replace a volume")
