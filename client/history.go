@@ -150,5 +150,5 @@ func (r Range) explicitQuery() (string, error) {
 	case r.kind == oneKey:
 		return "key=" + url.QueryEscape(r.from), r.check()
 	}
-	return r.query().Encode(), r.check()
+	return r.writeQuery(), r.check()
 }

@@ -72,7 +72,7 @@ func (c *Client) DeleteRange(ctx context.Context, r Range) (Written, error) {
 	if err := r.checkDelete(); err != nil {
 		return Written{}, err
 	}
-	del := &call{method: http.MethodDelete, path: "/keys?" + r.query().Encode()}
+	del := &call{method: http.MethodDelete, path: "/keys?" + r.writeQuery()}
 	return c.write(ctx, del.withMessage(ctx))
 }
 
@@ -294,6 +294,16 @@ func (r Range) query() url.Values {
 	}
 	from, to := r.bounds()
 	return url.Values{"from": {from}, "to": {to}}
+}
+
+// writeQuery is like query, for a write. Nodes refuse two empty bounds, and older ones the parameter all,
+// so it begins all keys with the smallest.
+func (r Range) writeQuery() string {
+	q := r.query()
+	if r.kind != withPrefix && q.Get("from")+q.Get("to") == "" {
+		q.Set("from", "\x00")
+	}
+	return q.Encode()
 }
 
 // operation returns the transaction operation that reads or deletes the range. The operation

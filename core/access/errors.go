@@ -76,7 +76,7 @@ func (e *DeniedError) Error() string {
 		return fmt.Sprintf("user %s does not have the %q permission", e.User, NameOf(e.Right))
 	case !e.Range:
 		what = does + " the key " + quote(e.From)
-	case e.From == "" && e.To == "":
+	case e.From <= "\x00" && e.To == "": // no key is smaller
 		what = does + " all keys"
 	case e.To == "":
 		what = does + " all keys from " + quote(e.From) + " on"

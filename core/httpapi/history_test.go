@@ -128,7 +128,7 @@ func TestReadsAtAMoment(t *testing.T) {
 
 func TestRevert(t *testing.T) {
 	withHistory(t, func(t *testing.T, h *Handler) {
-		const all, counts = "/revert?from=&to=", `"to":1,"written":2,"deleted":1,"skipped":0`
+		const all, counts = "/revert?all=true", `"to":1,"written":2,"deleted":1,"skipped":0`
 		w := call(h, "POST", all, `{"to_revision":1,"expected_revision":2}`)
 		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 409, codeChanged); p.Count != 2 || !slices.Equal(p.KeyNames(), []string{"b", "c"}) {
 			t.Errorf("got %s, want the keys b and c", w.Body)
@@ -243,8 +243,8 @@ func TestTimeThatMeansSeveralRevisions(t *testing.T) {
 			{"GET", "/key/b?at=" + at, "", "", 410, codeHistoryIncomplete, ""},
 			{"GET", "/key/d?at=" + at, "", "", 404, codeKeyNotFound, ""},
 			{"GET", "/diff?since_revision=0&until=" + at, "", "", 410, codeHistoryIncomplete, ""},
-			{"POST", "/revert?from=&to=", "", `{"to":"` + at + `"}`, 409, codeHistoryIncomplete, ""},
-			{"POST", "/revert?from=&to=", "", `{"to":"` + at + `","partial":true}`, 200, `{"revision":6,"to":0,"to_last":2,"written":0,"deleted":3,"skipped":2}`, ""},
+			{"POST", "/revert?all=true", "", `{"to":"` + at + `"}`, 409, codeHistoryIncomplete, ""},
+			{"POST", "/revert?all=true", "", `{"to":"` + at + `","partial":true}`, 200, `{"revision":6,"to":0,"to_last":2,"written":0,"deleted":3,"skipped":2}`, ""},
 		})
 		if got := allPages[api.Diff](t, h, "/diff?to=c&since="+at, 1); len(got) != 2 || !got[1].Items[0].Unknown {
 			t.Errorf("got the pages %+v, want b to be unknown on the second", got)

@@ -218,11 +218,8 @@ func historyFailure(err error) error {
 func parseDeleteKeys(r *http.Request, _ string) (*commandpb.Mutation, error) {
 	p := parseParameters(r.URL.RawQuery)
 	keys, previous := p.keys(), p.flag("prev")
-	switch {
-	case p.err != nil:
+	if p.checkExplicit(); p.err != nil {
 		return nil, p.err
-	case !p.hasBounds():
-		return nil, badRequest(codeInvalidParameter, "a range delete needs explicit bounds: give a prefix, or both from and to (leave one empty for an open end)")
 	}
 	m := command.DeleteRange([]byte(keys.From), []byte(keys.To))
 	m.Previous = previous

@@ -40,7 +40,12 @@ func TestListKeys(t *testing.T) {
 		{"GET", "/keys?from=c&to=a", "", "", 200, `{"revision":2,"items":[]}`, ""},
 		{"DELETE", "/keys?from=c&to=a", "", "", 200, `{"revision":2,"deleted":0}`, ""},
 		{"DELETE", "/keys?prefix=b", "", "", 200, `{"revision":3,"deleted":2}`, ""},
-		{"DELETE", "/keys?from=&to=", "", "", 200, `{"revision":4,"deleted":2}`, ""},
+		{"DELETE", "/keys?from=&to=", "", "", 400, codeInvalidParameter, ""},
+		{"DELETE", "/keys?from=&to=&all=false", "", "", 400, codeInvalidParameter, ""},
+		{"DELETE", "/keys?prefix=a&all", "", "", 400, codeInvalidParameter, ""},
+		{"DELETE", "/history?from=&to=", "", "", 400, codeInvalidParameter, ""},
+		{"POST", "/revert?from=&to=", "", `{"to_revision":0}`, 400, codeInvalidParameter, ""},
+		{"DELETE", "/keys?from=&to=&all", "", "", 200, `{"revision":4,"deleted":2}`, ""},
 		{"GET", "/keys?count_only&rev=2", "", "", 200, `{"revision":2,"items":[],"count":4}`, ""},
 	})
 }

@@ -105,8 +105,17 @@ func (p *parameters) keys() fsm.Range {
 	return fsm.Prefix(p.text("prefix"))
 }
 
-// hasBounds reports whether a range is explicit, as a write requires.
-func (p *parameters) hasBounds() bool { return p.text("prefix") != "" || p.has("from") && p.has("to") }
+// checkExplicit fails unless the query names the range of a write, which has no default. An empty bound
+// may be a variable that was not set, so all keys need the parameter all.
+func (p *parameters) checkExplicit() {
+	bounded := p.text("key")+p.text("prefix")+p.text("from")+p.text("to") != ""
+	switch all := p.flag("all"); {
+	case all && bounded:
+		p.fail("all cannot be combined with a key, a prefix or a bound")
+	case !all && (!bounded || p.has("from") != p.has("to")):
+		p.fail("this call needs explicit bounds: give a prefix, both from and to (leave one empty for an open end), or all=true for all keys")
+	}
+}
 
 // wantsBytes reports whether the client explicitly accepts the raw value and does not prefer JSON.
 func wantsBytes(accept []string) bool {

@@ -19,13 +19,13 @@ const (
 	pathRevert  = "/revert"
 )
 
+var explicitParams = append([]string{"all"}, keyOrRangeParams...)
+
 // parseExplicitRange parses the range of a revert or a purge, which has no default.
 func parseExplicitRange(r *http.Request, _ string) (fsm.Range, error) {
 	p := parseParameters(r.URL.RawQuery)
 	keys := p.keyOrRange()
-	if !p.has("key") && !p.hasBounds() {
-		p.fail("this call needs explicit bounds: give a key, a prefix, or both from and to (leave one empty for an open end)")
-	}
+	p.checkExplicit()
 	return keys, p.err
 }
 

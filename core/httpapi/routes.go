@@ -121,12 +121,12 @@ func (h *Handler) newRoutes() routes {
 			"/keys": {
 				get:    read(h, h.parseGetKeys, h.getKeys),
 				delete: write(h, parseDeleteKeys, noBody, h.deleteKeys),
-				params: listParams, writeParams: append([]string{"prev"}, rangeParams...), headers: described, data: true, routine: methods,
+				params: listParams, writeParams: append([]string{"prev", "all"}, rangeParams...), headers: described, data: true, routine: methods,
 			},
 			pathHistory: {
 				get:    read(h, h.parsePast(pastChanges), h.getHistory),
 				delete: write(h, parseExplicitRange, noBody, h.deleteHistory),
-				params: historyParams, writeParams: keyOrRangeParams, headers: idempotent,
+				params: historyParams, writeParams: explicitParams, headers: idempotent,
 			},
 			"/leases": {
 				get:    read(h, h.parseRead, h.getLeases),
@@ -156,7 +156,7 @@ func (h *Handler) newRoutes() routes {
 			},
 			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), headers: described, data: true, routine: methods},
 			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), params: historyParams},
-			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), writeParams: keyOrRangeParams, headers: described, data: true},
+			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), writeParams: explicitParams, headers: described, data: true},
 			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), headers: idempotent},
 			"/sessions": {post: change(h, noBody, h.postSession), headers: keyed, routine: methods},
 			pathStream:  {post: h.postStream, routine: methods},

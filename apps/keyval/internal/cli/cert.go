@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
@@ -119,7 +120,7 @@ func (p program) certInit(_ context.Context, dir string, o *certFlags) error {
 	if err != nil {
 		return certError(err)
 	}
-	text := fmt.Sprintf("created the certificate authority %s; issue a certificate for each node with keyval cert issue -host HOST %s", file, dir)
+	text := fmt.Sprintf("created the certificate authority %s; issue a certificate for each node with keyval cert issue -host HOST %s", file, shellword.Quote(dir))
 	return o.print(p.Stdout, text, map[string]any{"ca": file})
 }
 
@@ -265,7 +266,7 @@ func (p program) certRotate(ctx context.Context, dir string, o *certFlags) error
 		addr := strings.TrimPrefix(url, "http://")
 		err = peers.Call(ctx, rotateTimeout, http.MethodPost, addr, authority.RotatePath, struct{}{}, &struct{}{})
 		if err == nil {
-			text := "replaced the certificate authority: log in again with keyval login -ca " + f.CA() + " " + addr + " and a password, and create new join tokens\n" +
+			text := "replaced the certificate authority: log in again with keyval login -ca " + shellword.Quote(f.CA()) + " " + addr + " and a password, and create new join tokens\n" +
 				"token files and " + cmdline.TokenVariable + " name the old CA, and no longer work: create new ones for each program, including the nightly backup\n" +
 				"passwords and the tokens themselves are not revoked: if a copy of the first node's data directory was exposed, revoke the token in root.token"
 			return o.print(p.Stdout, text, map[string]any{"message": text})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/web/demo"
 	"github.com/forkbikash/keyval/apps/keyval/internal/web/demo/cluster"
 )
@@ -43,7 +44,7 @@ func (p program) demoCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name: "demo", Summary: "run an interactive Raft demo in a browser", Flags: settings,
 		Layout:   func() cmdline.Help { return plainHelp(demoAbout, "keyval demo [flags]", settings) },
-		ReadArgs: cmdline.NoArgs(func(arg string) string { return "to serve a directory, use keyval serve " + arg }),
+		ReadArgs: cmdline.NoArgs(func(arg string) string { return "to serve a directory, use keyval serve " + shellword.Quote(arg) }),
 		Run: func(ctx context.Context, _ *cmdline.Call) error {
 			return demo.Serve(ctx, cfg, slog.New(slog.NewTextHandler(p.Stderr, nil)), func(url string) {
 				p.PrintLine("The cluster is running. Open %s in a browser. Press Ctrl-C to stop.", url)

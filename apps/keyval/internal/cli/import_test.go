@@ -221,12 +221,12 @@ func TestImportDryRunNeedsNoCluster(t *testing.T) {
 	}
 }
 
-func TestExportWarnsOfExtension(t *testing.T) {
+func TestExportChecksExtension(t *testing.T) {
 	node, dir := serveInMemory(t), t.TempDir()
 	for _, tt := range []struct{ file, flags, want string }{
 		{"a.CSV", "", "use -format csv"},
 		{".env.local", "", "use -format env"},
-		{"a.json", "-format csv", "use -format json"},
+		{"a.json", "-format csv", ""},
 		{"a.toml", "", "cannot write"},
 		{"a.jsonl", "", ""},
 		{"b.json", "-format consul", ""},
@@ -234,7 +234,7 @@ func TestExportWarnsOfExtension(t *testing.T) {
 		{"a.out", "", ""},
 	} {
 		got := replay(t, node, "export -file '"+filepath.Join(dir, tt.file)+"' "+tt.flags)
-		if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || strings.Contains(got, "exit code") {
+		if !strings.Contains(got, tt.want) || strings.Contains(got, "exit code") != (tt.want != "") {
 			t.Errorf("%s %s: got %q, want %q", tt.file, tt.flags, got, tt.want)
 		}
 	}

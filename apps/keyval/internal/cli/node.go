@@ -23,7 +23,7 @@ func (p program) nodeCommands(flags *server.Flags) (root, serve *cmdline.Command
 	version := &cmdline.Setting{Name: "version", NoEnv: true, Parse: cmdline.Bool(&showVersion)}
 	readArgs := func(c *cmdline.Call) ([]string, error) {
 		args, err := nodeArgs(c)
-		if err := version.Resolve(p.Getenv); err != nil || showVersion {
+		if err := version.Resolve(c.Getenv); err != nil || showVersion {
 			return nil, err
 		}
 		return args, err
@@ -70,6 +70,9 @@ func (p program) serveNode(ctx context.Context, c *cmdline.Call, flags *server.F
 
 // runNode runs a node that logs to logs.
 func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer) error {
+	if err := p.CheckVariables(); err != nil {
+		return err
+	}
 	cfg.Version = p.Version
 	p.warn(cfg, logs)
 	stdout, stderr := p.outputs.standard(cfg)

@@ -112,11 +112,11 @@ func TestFlagsProduceServerConfig(t *testing.T) {
 		{line: "-id node0 serve ./d", want: func(c *server.Config) { c.ID = "node0" }},
 		{line: "serve -id node0 ./d", want: func(c *server.Config) { c.ID = "node0" }},
 		{
-			line: "-id a -haddr :1 serve -id b -haddr-adv h:1 ./d",
+			line: "-haddr :1 serve -id b -haddr-adv h:1 ./d",
 			want: func(c *server.Config) { c.ID, c.HTTPAddr, c.HTTPAdvertise = "b", ":1", "h:1" },
 		},
 		{line: "./d -id node0", want: func(c *server.Config) { c.ID = "node0" }},
-		{line: "-id a serve ./d --id=b", env: "KEYVAL_ID=e", want: func(c *server.Config) { c.ID = "b" }},
+		{line: "serve ./d --id=b", env: "KEYVAL_ID=e", want: func(c *server.Config) { c.ID = "b" }},
 		{line: "-id a ./d -nonvoter -join :11001", want: func(c *server.Config) {
 			c.ID, c.Nonvoter, c.Join = "a", true, []string{"http://localhost:11001"}
 		}},

@@ -91,7 +91,7 @@ var timestamp = regexp.MustCompile(`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-
 // <<< TEXT, as in bash.
 func replay(t *testing.T, node server.Config, line string) string {
 	t.Helper()
-	words := shellWords(t, line)
+	words := shellWords(t, strings.ReplaceAll(line, "-endpoints localhost:11000", "-endpoints "+node.HTTPAddr)) // as it was printed
 	stdin := ""
 	if n := len(words); n > 2 && words[n-2] == "<<<" {
 		words, stdin = words[:n-2], words[n-1]+"\n"

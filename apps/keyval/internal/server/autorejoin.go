@@ -12,6 +12,7 @@ import (
 
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
@@ -30,7 +31,7 @@ func (c Config) adviseRejoin(err error) error {
 	if c.InMemory() || !provesDamage(err) || strings.Contains(err.Error(), "keyval rejoin") {
 		return err
 	}
-	return fmt.Errorf("%w: run keyval rejoin %s to join again as a new member; if no other member is left, save what is readable with keyval log backup", err, c.Dir)
+	return fmt.Errorf("%w: run keyval rejoin %s to join again as a new member; if no other member is left, save what is readable with keyval log backup", err, shellword.Quote(c.Dir))
 }
 
 // provesDamage reports whether err means that the contents of the node's files are wrong. A failing disk,
@@ -63,7 +64,7 @@ func autoRejoin(ctx context.Context, c Config, p plugs.Table, log *slog.Logger, 
 	}
 	defer func() { err = errors.Join(err, dir.Discard()) }()
 	if earlier := dir.SetAsideFolders(); len(earlier) > 0 { // this ends a crash loop on a failing disk
-		return fmt.Errorf("files were set aside before, in %s: check the disk, and run keyval rejoin %s", earlier[0], c.Dir)
+		return fmt.Errorf("files were set aside before, in %s: check the disk, and run keyval rejoin %s", earlier[0], shellword.Quote(c.Dir))
 	}
 	if err := checkRoomForCopy(dir); err != nil {
 		return err

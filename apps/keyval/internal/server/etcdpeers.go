@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
@@ -179,7 +180,7 @@ const etcdStopGrace = 10 * time.Second
 // refuseBesideEtcd fails if another member still runs etcd, which may acknowledge further writes.
 func (s *server) refuseBesideEtcd(ctx context.Context) error {
 	if s.conversion != nil && s.security.Invited() {
-		return fmt.Errorf("%s holds etcd's data, which joining another cluster would discard: omit the join token, or set that data aside with keyval rejoin %[1]s", s.cfg.Dir)
+		return fmt.Errorf("%s holds etcd's data, which joining another cluster would discard: omit the join token, or set that data aside with keyval rejoin %[1]s", shellword.Quote(s.cfg.Dir))
 	}
 	running := s.etcdPeers
 	for end := time.Now().Add(etcdStopGrace); ; {
@@ -256,7 +257,7 @@ func (s *server) forceNewCluster(ctx context.Context) error {
 func (s *server) recoverAlone(ctx context.Context) error {
 	state, err := s.readStoredState()
 	if err != nil {
-		return fmt.Errorf("%w: run keyval log verify %s for details", err, s.cfg.Dir)
+		return fmt.Errorf("%w: run keyval log verify %s for details", err, shellword.Quote(s.cfg.Dir))
 	}
 	var others []string
 	for _, m := range state.Members {

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
@@ -137,7 +138,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 	}
 	if id.stateful {
 		if id.clusterID == "" {
-			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or run keyval rejoin %[1]s", s.cfg.Dir)
+			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or run keyval rejoin %[1]s", shellword.Quote(s.cfg.Dir))
 		}
 		if err := s.ensureCertificate(ctx); err != nil {
 			return err
@@ -145,7 +146,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		return s.checkJoinCluster(ctx)
 	}
 	if s.conversion == nil && id.dir != nil && id.dir.Converting() {
-		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back or, if the other members run the cluster, run keyval rejoin -join ADDR %[1]s", s.cfg.Dir)
+		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back or, if the other members run the cluster, run keyval rejoin -join ADDR %[1]s", shellword.Quote(s.cfg.Dir))
 	}
 	if s.conversion != nil && s.cfg.BootstrapExpect < 2 {
 		return s.foundFromEtcd(ctx)
@@ -232,7 +233,7 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 		} else if r.Leader != nil { // a leaderless node may be left over from before a recovery
 			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join; if that node has lost its data, this directory may be the only copy, so keep it and see keyval recover -h; "+
 				"only if the latter cluster has the data that you need, run keyval rejoin -join %[5]s %[1]s",
-				s.cfg.Dir, s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID, joinArg(r.At))
+				shellword.Quote(s.cfg.Dir), s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID, joinArg(r.At))
 		}
 	}
 	return nil

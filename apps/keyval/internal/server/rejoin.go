@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
@@ -67,7 +68,7 @@ func (s *server) findRecordedCluster(ctx context.Context) error {
 			return err
 		}
 		return fmt.Errorf("%s belongs to cluster %s, but this node is to rejoin cluster %s: if that one is gone, stop this node and run keyval rejoin -join %[5]s %[4]s",
-			strings.TrimPrefix(addr, membership.RaftScheme), id, want, s.cfg.Dir, joinArg(addr))
+			strings.TrimPrefix(addr, membership.RaftScheme), id, want, shellword.Quote(s.cfg.Dir), joinArg(addr))
 	}
 	if err := s.peers.Retry(ctx, s.joinAddrs(), find); err != nil {
 		return err

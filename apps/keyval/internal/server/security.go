@@ -9,6 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
@@ -67,7 +68,7 @@ func (s *server) checkWithoutCA() error {
 			return c.tokenErr // a single node creates another CA
 		}
 		return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: restore %s, or create a token with keyval token join and run keyval rejoin -join-token-file FILE %s",
-			c.securityFolder().CA(), c.securityFolder(), c.Dir)
+			c.securityFolder().CA(), c.securityFolder(), shellword.Quote(c.Dir))
 	case c.Secure:
 		return cmdline.Usagef("the cluster of %s is open after keyval secure -off: start the node without -secure or KEYVAL_SECURE, and run keyval secure to secure the cluster again", c.Dir)
 	case c.JoinToken.Secret != "":

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
@@ -276,13 +278,16 @@ func (s *server) rejoinAdvice() string {
 	if s.cfg.InMemory() {
 		return "start it with -join"
 	}
-	return "run keyval rejoin " + s.cfg.Dir + " and start it"
+	return "run keyval rejoin " + shellword.Quote(s.cfg.Dir) + " and start it"
 }
 
 // open starts the parts of a node, ordered so that a mistake costs least: first the ports and the
 // backends, then the data directory, and the cluster last. They are closed in reverse.
 func (s *server) open(ctx context.Context) error {
 	s.started = time.Now()
+	if dir, err := filepath.Abs(s.cfg.Dir); err == nil && !s.cfg.InMemory() {
+		s.log.Info("starting", "dir", dir)
+	}
 	loaded := extendStart()
 	err := inOrder(ctx,
 		s.warnOfForgottenAddrs,

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // An invalid command line is rejected before anything is touched. The data directory is not even
@@ -83,7 +85,7 @@ func TestRejectsInvalidBackendSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			untouched(t, dir)
-			args := []string{errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t), tt.flag}
+			args := harness.Override([]string{errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t), tt.flag})
 			for _, more := range [][]string{{"./new/data"}, {"./empty"}, {"-join", nobody, "./new"}} {
 				runIn(t, dir, append(args[:len(args):len(args)], more...)...).expect(t, 2, tt.words...)
 			}

@@ -284,7 +284,10 @@ func (c *cluster) commandWith(env []string, args ...string) *process {
 // keyval runs a client command, which must succeed, and returns its output.
 func (c *cluster) keyval(args ...string) string {
 	c.t.Helper()
-	p := c.command(slices.Insert(args, 1, "-timeout="+patience.String())...)
+	if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-timeout") }) {
+		args = slices.Insert(args, 1, "-timeout="+patience.String())
+	}
+	p := c.command(args...)
 	if code := p.Code(c.t); code != 0 {
 		c.t.Fatalf("keyval %s exited with %d: %s", strings.Join(args, " "), code, p.Stderr.String())
 	}

@@ -135,7 +135,7 @@ func (n *node) args(extra ...string) []string {
 	if n.c.store != "" {
 		args = append(args, "-log-store="+n.c.store)
 	}
-	args = slices.Concat(args, n.c.timeouts, n.c.flags, n.flags, extra)
+	args = harness.Override(slices.Concat(args, n.c.timeouts, n.c.flags, n.flags, extra))
 	return append(args, n.dir)
 }
 

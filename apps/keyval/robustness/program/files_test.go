@@ -54,12 +54,12 @@ func TestExportImportRoundTrip(t *testing.T) {
 		}
 		c.keyval("import", file)
 		c.keyval("export", "-format", format, "-file", file)
-		c.keyval("del", "-from", "", "-to", "")
+		c.keyval("del", "-all")
 		c.keyval("import", file)
 		if got, err := c.nodes[0].keys(); err != nil || !maps.Equal(got, want) {
 			t.Errorf("%s: got %q, %v, want %q", format, got, err, want)
 		}
-		c.keyval("del", "-from", "", "-to", "")
+		c.keyval("del", "-all")
 	}
 }
 

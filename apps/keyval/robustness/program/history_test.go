@@ -180,7 +180,7 @@ func TestHistoryAcrossARestore(t *testing.T) {
 		{"get -at r2 price", 1, "the restore or recovery at revision 3 discarded"},
 		{"revert price -to r2 -partial", 1, "the restore or recovery at revision 3 discarded"},
 		{"revert price -to r1 -expect 1", 3, "was restored or recovered"},
-		{"revert price -to r1 -partial -dry-run", 0, "keyval revert -to r1 -expect 4 price"},
+		{"revert price -to r1 -partial -dry-run", 0, "keyval revert -to r1 -expect 4 -endpoints "},
 		{"revert price -to r1 -expect 4", 0, "reverted 1 key"},
 	} {
 		if got := keyval(step.line); got.code != step.code || !strings.Contains(got.stdout+got.stderr, step.want) {

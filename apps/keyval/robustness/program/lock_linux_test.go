@@ -178,7 +178,7 @@ func TestDeletingAllKeysReleasesLocks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)
 	holder, pid := c.lock("job", "/bin/sh", "-c", "echo $$; exec sleep 1000")
-	deletion := runIn(t, c.dir, "del", "-endpoints", c.nodes[0].haddr, "-o", "raw", "-from", "", "-to", "")
+	deletion := runIn(t, c.dir, "del", "-endpoints", c.nodes[0].haddr, "-o", "raw", "-all")
 	if deletion.code != 0 || deletion.stdout != "1\n" || !strings.Contains(deletion.stderr, `has lost the lock "job"`) {
 		t.Errorf("del: %+v", deletion)
 	}

@@ -5,7 +5,6 @@ package cmdline
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"slices"
 	"strings"
 	"unicode"
@@ -25,11 +24,7 @@ func (c *Call) readArgs() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if args, err = c.checkArgs(args); err != nil {
-		return nil, err
-	}
-	c.warnOfLostPrefix()
-	return args, nil
+	return c.checkArgs(args)
 }
 
 // OneArg returns a [Command.ReadArgs] that accepts at most one argument. what describes that argument.
@@ -72,26 +67,17 @@ func (c *Call) misplacedFlag() error {
 
 // positional applies the flags among the arguments, and returns the other words.
 func (c *Call) positional() ([]string, error) {
-	words, args := strings.Fields(c.Command.Args), c.Words
+	words := strings.Fields(c.Command.Args)
 	if i := slices.Index(words, "COMMAND"); i >= 0 {
 		return c.applyFlags(i, true)
 	}
 	if c.Command.Args == "[KEY]" || c.Command.Args == "[PREFIX]" {
 		return c.keyOrPrefix()
 	}
-	most := slices.Index(words, "[--]")
-	if most < 0 {
-		return c.applyFlags(len(words), false)
+	if i := slices.Index(words, "[--]"); i >= 0 {
+		return c.applyFlags(i, false)
 	}
-	// Earlier releases took any word as the VALUE of keyval elect, even the name of a flag. Such a
-	// command line keeps its meaning.
-	if len(args) == most || slices.Index(args, "--") == most {
-		if value := args[most-1]; c.Command.Flag(value) != nil || value == "-h" || value == "--help" || value == "-help" {
-			c.warnf("%s is taken as VALUE: to use it as a flag, put it before %s", value, args[0])
-		}
-		return args, nil
-	}
-	return c.applyFlags(most, false)
+	return c.applyFlags(len(words), false)
 }
 
 // keyOrPrefix is positional for a command whose only argument selects keys. It reads KEY --prefix, as
@@ -115,21 +101,6 @@ func (c *Call) keyOrPrefix() ([]string, error) {
 	return nil, prefix.Set(args[0])
 }
 
-// warnOfLostPrefix reports a -prefix that is overridden by a second one, or that took the next flag for
-// its value, as happens after an empty shell variable. Earlier releases accepted both.
-func (c *Call) warnOfLostPrefix() {
-	prefix := c.Command.Flag("-prefix")
-	if prefix == nil || !prefix.Given() || prefix.IsBoolFlag() {
-		return
-	}
-	if c.Command.Flag(prefix.String()) != nil {
-		c.warnf("%s is taken as the prefix, not as a flag", prefix.String())
-	}
-	if given := slices.DeleteFunc(slices.Clone(c.line), func(word string) bool { return c.Command.Flag(word) != prefix }); len(given) > 1 {
-		c.warnf("only the last -prefix counts, which is %s", shellword.Quote(prefix.String()))
-	}
-}
-
 // checkArgs validates the positional arguments, and removes the "--" that ends the flags.
 func (c *Call) checkArgs(args []string) ([]string, error) {
 	words := strings.Fields(c.Command.Args)
@@ -145,7 +116,7 @@ func (c *Call) checkArgs(args []string) ([]string, error) {
 	repeated := strings.HasSuffix(c.Command.Args, "...")
 	for i, arg := range args {
 		if i > 0 && arg == "--" && i+1 < len(args) && !slices.Contains(words, "[--]") {
-			args = slices.Delete(slices.Clone(args), i, i+1)
+			args, c.FlagsEnded = slices.Delete(slices.Clone(args), i, i+1), true
 			break
 		}
 		if repeated && i >= needed {
@@ -163,10 +134,6 @@ func (c *Call) checkArgs(args []string) ([]string, error) {
 	return args, nil
 }
 
-func (c *Call) warnf(format string, args ...any) {
-	_, _ = fmt.Fprintf(c.Stderr, "keyval: warning: "+format+"\n", args...)
-}
-
 // applyFlags sets the flags that follow the command's first argument, where the flag package stops,
 // and returns the remaining words. Flags end at "--", which stays in the result unless it comes
 // before the first argument.
@@ -175,7 +142,7 @@ func (c *Call) warnf(format string, args ...any) {
 // of its flags is an argument. program reports that the arguments are followed by the command line of
 // another program, whose flags are left alone.
 func (c *Call) applyFlags(most int, program bool) ([]string, error) {
-	if len(c.Words) < 2 || c.flagsEnded() {
+	if len(c.Words) < 2 || c.FlagsEnded {
 		return c.Words, nil
 	}
 	args, words := []string{c.Words[0]}, c.Words[1:]
@@ -189,8 +156,8 @@ func (c *Call) applyFlags(most int, program bool) ([]string, error) {
 			continue
 		}
 		var err error
-		if words, err = setFlag(f, words); err != nil {
-			return nil, flagError{err}
+		if words, err = c.setFlag(f, words); err != nil {
+			return nil, err
 		}
 	}
 	if len(args) > most {
@@ -198,12 +165,10 @@ func (c *Call) applyFlags(most int, program bool) ([]string, error) {
 			return nil, flagError{err}
 		}
 	}
+	if i := slices.IndexFunc(args, isHelp); i >= 0 {
+		return nil, Usagef("%s is a flag: for help, run keyval %s -h; if it is an argument, put -- before %s", args[i], c.Command.Name, shellword.Quote(args[0]))
+	}
 	return append(args, words...), nil
-}
-
-// flagsEnded reports whether "--" came before the first argument. The flag package drops it.
-func (c *Call) flagsEnded() bool {
-	return c.line != nil && c.line[len(c.line)-len(c.Words)-1] == "--"
 }
 
 // SplitFlag splits -NAME, --NAME and -NAME=VALUE. For any other word, name is empty.
@@ -223,32 +188,32 @@ func flagName(word string) string {
 	return ""
 }
 
+// isHelp reports whether word is the flag that every command has.
+func isHelp(word string) bool {
+	name := flagName(word)
+	return name == "h" || name == "help"
+}
+
 // setFlag sets f, which words[0] names, and returns the words after its value.
-func setFlag(f *Setting, words []string) ([]string, error) {
-	name, value, valued := SplitFlag(words[0])
-	switch words = words[1:]; {
-	case valued:
-	case f.IsBoolFlag():
-		value = "true"
-	case len(words) == 0:
-		return nil, errors.New(missingValuePrefix + name)
-	default:
-		value, words = words[0], words[1:]
+func (c *Call) setFlag(f *Setting, words []string) ([]string, error) {
+	name, _, _ := SplitFlag(words[0])
+	value, rest, err := c.readFlag(f, words)
+	if err != nil {
+		return nil, err
 	}
 	if err := f.named(name).Set(value); err != nil {
-		return nil, fmt.Errorf("invalid value %q for flag -%s: %w", value, name, err)
+		return nil, Usagef("invalid value %q for flag -%s: %w", value, name, err)
 	}
-	return words, nil
+	return rest, nil
 }
 
 // unknownFlag returns the flag package's error for the first word that looks like a flag, or nil.
 func unknownFlag(words []string) error {
 	for _, word := range words {
-		switch name := flagName(word); name {
-		case "":
-		case "h", "help":
+		switch name := flagName(word); {
+		case isHelp(word):
 			return flag.ErrHelp
-		default:
+		case name != "":
 			return errors.New(unknownFlagPrefix + name)
 		}
 	}

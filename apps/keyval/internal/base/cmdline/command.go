@@ -121,9 +121,12 @@ type Call struct {
 	Command *Command
 	Args    []string // the arguments, without the flags among them
 	Words   []string // the command line from the first argument on, as it was typed
+	// FlagsEnded reports that "--" came before the last argument, which is then only text.
+	FlagsEnded bool
 
-	parents []*Command // nearest first
-	line    []string   // the command line from the command's name on; nil for the program
+	parents []*Command          // nearest first
+	line    []string            // the command line after the program's name
+	values  map[*Setting]string // of the flags that were read so far
 }
 
 // Root returns the command that stands for the program.
@@ -136,7 +139,7 @@ func (c *Call) Root() *Command {
 
 // dispatch runs the command below root that args names.
 func (p Process) dispatch(ctx context.Context, root *Command, args []string) error {
-	top := p.parser(root, nil)
+	top := p.parser(root, nil, args[min(1, len(args)):])
 	app := &cli.App{
 		Name: "keyval", Flags: top.Flags, Commands: top.Subcommands, Action: top.Action, OnUsageError: top.OnUsageError,
 		Writer: p.Stdout, ErrWriter: p.Stderr,
@@ -147,15 +150,13 @@ func (p Process) dispatch(ctx context.Context, root *Command, args []string) err
 }
 
 // parser converts cmd for urfave/cli, which finds the command and sets the flags before its arguments.
-func (p Process) parser(cmd *Command, parents []*Command) *cli.Command {
-	call := &Call{Process: p, Command: cmd, parents: parents}
+func (p Process) parser(cmd *Command, parents []*Command, line []string) *cli.Command {
+	call := &Call{Process: p, Command: cmd, parents: parents, line: line, values: map[*Setting]string{}}
 	parser := &cli.Command{
 		Name: cmd.Word(), Aliases: cmd.Aliases, SkipFlagParsing: cmd.Verbatim, HideHelp: true,
 		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return call.explain(err) },
 		Action: func(c *cli.Context) error {
-			if call.Words = c.Args().Slice(); len(parents) > 0 {
-				call.line = c.Lineage()[1].Args().Slice()
-			}
+			call.Words = c.Args().Slice()
 			err := call.run(c.Context)
 			if late, ok := errors.AsType[flagError](err); ok {
 				return call.explain(late.error)
@@ -169,13 +170,16 @@ func (p Process) parser(cmd *Command, parents []*Command) *cli.Command {
 		}
 	}
 	for _, sub := range cmd.Subcommands {
-		parser.Subcommands = append(parser.Subcommands, p.parser(sub, append([]*Command{cmd}, parents...)))
+		parser.Subcommands = append(parser.Subcommands, p.parser(sub, append([]*Command{cmd}, parents...), line))
 	}
 	return parser
 }
 
 // run checks the arguments and the flags, and runs the command. Every command line passes through it.
 func (c *Call) run(ctx context.Context) (err error) {
+	if err := c.checkLeadingFlags(); err != nil {
+		return err
+	}
 	cmd := c.Command
 	switch {
 	case cmd.Run == nil:
@@ -194,20 +198,6 @@ func (c *Call) run(ctx context.Context) (err error) {
 		return err
 	}
 	return cmd.Run(ctx, c)
-}
-
-func (c *Call) resolveFlags() error {
-	for _, f := range c.Command.Flags {
-		if err := f.applyAlias(); err != nil {
-			return err
-		}
-	}
-	for _, f := range c.Command.Flags {
-		if err := f.Resolve(c.Getenv); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // unknownSubcommand returns the usage error for an unknown or missing subcommand.

@@ -7,8 +7,10 @@ import (
 // A Setting is a flag and its environment variable. It stores the raw text and parses it only in
 // Resolve, so that flags, variables and defaults are all validated the same way.
 type Setting struct {
-	Name    string
-	Arg     string // placeholder for the value in the help; empty for a boolean flag
+	Name string
+	// Arg is the placeholder for the value in the help, and empty for a boolean flag. If it ends in
+	// ",...", the value is a list, to which a repeated flag adds.
+	Arg     string
 	Usage   string
 	Default string   // not parsed if empty
 	Shown   string   // shown as the default in the help, in place of Default
@@ -19,6 +21,8 @@ type Setting struct {
 	Alias    string // a second name, which the help omits
 	Unlisted bool   // the help of its command omits it
 	Repeated bool   // Parse gets each value on the command line, and nothing else
+	// MayBeEmpty allows an empty value, which otherwise counts as a shell variable that was not set.
+	MayBeEmpty bool
 
 	text  string
 	from  source
@@ -38,12 +42,17 @@ const (
 // Set records the text from the command line. Together with String and IsBoolFlag it implements
 // flag.Value.
 func (s *Setting) Set(text string) error {
+	if s.Given() && s.isList() && text != s.text {
+		text = s.text + "," + text
+	}
 	s.text, s.from, s.label = text, fromFlag, ""
 	if s.Repeated {
 		return s.Parse(text)
 	}
 	return nil
 }
+
+func (s *Setting) isList() bool { return strings.HasSuffix(s.Arg, ",...") }
 
 // named returns what records the text that is given under name, which is s.Name or s.Alias.
 func (s *Setting) named(name string) *Setting {

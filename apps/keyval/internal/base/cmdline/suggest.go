@@ -91,6 +91,21 @@ const (
 	TokenVariable = envPrefix + "TOKEN"
 )
 
+// CheckVariables refuses a variable that is one edit from one whose absence does harm: a node would start
+// without security, or a command would act on another cluster. Other unknown variables may come from
+// Kubernetes, or be meant for a newer release.
+func (p Process) CheckVariables() error {
+	for _, variable := range p.Environ() {
+		name, _, _ := strings.Cut(variable, "=")
+		for _, meant := range []string{envPrefix + "SECURE", EndpointsVariable} {
+			if editDistance(name, meant) == 1 {
+				return Usagef("unknown environment variable %s (did you mean %s?): rename or unset it", name, meant)
+			}
+		}
+	}
+	return nil
+}
+
 // MisspelledVariables maps each environment variable that looks like a misspelling of one that the
 // program reads to the correct name.
 func (p Process) MisspelledVariables() map[string]string { return misspelt(p.Environ(), p.Variables) }

@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)
+var plainWord = regexp.MustCompile(`^[\w./:,@%+-]+$`)
 
 // Quote quotes text for a POSIX shell, without unprintable characters.
 func Quote(text string) string {

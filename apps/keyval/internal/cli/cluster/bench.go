@@ -79,17 +79,11 @@ func benchCommand(table plugs.Table) *cmdline.Command {
 	return session.Define(cmd, session.Action{
 		Plugs: table,
 		Run: func(ctx context.Context, s *session.Session) error {
-			// One size beside the address of a cluster has always been accepted, and has no effect.
-			existing := len(f.sizes) == 1 && (f.other != nil || cmd.Flag("-endpoints").Given())
-			switch {
-			case f.stores != nil || f.sizes == nil:
-			case existing:
-				s.Note("ignoring -nodes, which applies only to temporary clusters: add -log-stores to measure one")
-			default:
-				f.stores = []string{s.Plugs.DefaultLogStore()}
-				if f.other == nil && cmd.Flag("-endpoints").Given() {
-					s.Note("ignoring -endpoints: a list in -nodes compares temporary clusters")
+			if f.stores == nil && f.sizes != nil {
+				if f.other != nil || cmd.Flag("-endpoints").Given() {
+					return cmdline.Usagef("-nodes starts temporary clusters: omit it to measure a running one, or omit -endpoints and -compare")
 				}
+				f.stores = []string{s.Plugs.DefaultLogStore()}
 			}
 			return bench(ctx, s, f)
 		},

@@ -6,10 +6,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -168,9 +166,6 @@ func setQuota(ctx context.Context, s *session.Session, limits api.QuotaLimits) e
 	if q.MaxBytes > 0 && uint64(q.Bytes) > q.MaxBytes || q.MaxKeys > 0 && uint64(q.Keys) > q.MaxKeys {
 		s.Note("warning: the prefix already exceeds this quota: its keys stay, but new ones are refused")
 	}
-	if strings.HasSuffix(q.Prefix, "*") {
-		s.Note("warning: * is not a wildcard: this quota covers only keys with a literal *")
-	}
 	return showQuotas(s, q)
 }
 
@@ -196,8 +191,8 @@ func droppedLimit(ctx context.Context, s *session.Session, prefix string, limits
 	default:
 		return ""
 	}
-	return fmt.Sprintf("this removed the earlier limit of %s; to have both limits, run keyval quota set %s %s -keys %d",
-		what, shellword.Quote(prefix), bytesize.Exact(int64(limits.MaxBytes)), limits.MaxKeys) //nolint:gosec // sizes fit
+	return fmt.Sprintf("this removed the earlier limit of %s; to have both limits, run %s",
+		what, s.Command("quota set", prefix, bytesize.Exact(int64(limits.MaxBytes)), "-keys", fmt.Sprint(limits.MaxKeys))) //nolint:gosec // sizes fit
 }
 
 func showQuotas(s *session.Session, all ...api.Quota) error {

@@ -61,7 +61,7 @@ func secureWarning(step string, off, prepare bool) string {
 	case off && !prepare:
 		return "this turns off TLS and authentication: clients that use https:// will fail, and any client can read and write everything. " +
 			"Afterwards remove -secure and KEYVAL_SECURE from every node, or it will refuse to restart"
-	case prepare && step == api.EncryptionRequire:
+	case off && step == api.EncryptionRequire:
 		return "this allows plain text and turns off authentication: any client can read and write everything"
 	case !prepare && step != api.EncryptionRequire:
 		return "this requires TLS and a login: clients that use http:// or have no credentials will be refused (keyval secure -prepare lets you move them first)"
@@ -89,15 +89,13 @@ func secure(ctx context.Context, s *session.Session, prepare, yes bool) error {
 	if err != nil {
 		return err
 	}
+	if prepare && (e.Step == api.EncryptionRequire || e.Goal == api.EncryptionRequire) {
+		return s.Line("nothing to prepare: the cluster is already set to require TLS")
+	}
 	if err := s.Confirm(ctx, secureWarning(e.Step, false, prepare), yes); err != nil {
 		return err
 	}
-	if prepare {
-		if err := awaitMembers(ctx, s, e); err != nil {
-			return err
-		}
-	}
-	if e.Step != api.EncryptionRequire || prepare {
+	if e.Step != api.EncryptionRequire {
 		if e, err = advanceTo(ctx, s, s.Client, api.EncryptionSend); err != nil {
 			return err
 		}

@@ -1,8 +1,9 @@
 package cluster
 
 import (
-	"context"
+	"bufio"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -25,7 +26,6 @@ func TestSecureWarnsOnlyOfChanges(t *testing.T) {
 		{api.EncryptionSend, false, false, "requires TLS and a login"},
 		{api.EncryptionRequire, false, false, ""},
 		{api.EncryptionOff, false, true, ""},
-		{api.EncryptionRequire, false, true, "turns off authentication"},
 		{api.EncryptionRequire, true, true, "turns off authentication"},
 		{api.EncryptionSend, true, true, ""},
 		{api.EncryptionRequire, true, false, "turns off TLS"},
@@ -65,7 +65,7 @@ func (c *stoppedMember) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestAuthenticationStaysOnWhileMemberIsDown(t *testing.T) {
-	for name, command := range map[string]func(context.Context, *session.Session, bool, bool) error{"-off": unsecure, "-prepare": secure} {
+	for name, prepare := range map[string]bool{"-off": false, "-off -prepare": true} {
 		synctest.Test(t, func(t *testing.T) {
 			cluster := &stoppedMember{stopped: time.Now(), returns: time.Now().Add(time.Minute)}
 			c, err := client.New([]string{"https://n0"}, client.Options{Transport: cluster})
@@ -74,10 +74,23 @@ func TestAuthenticationStaysOnWhileMemberIsDown(t *testing.T) {
 			}
 			defer c.Close()
 			var stderr strings.Builder
-			_ = command(t.Context(), &session.Session{Client: c, Stderr: &stderr, Timeout: time.Second}, name == "-prepare", true)
+			_ = unsecure(t.Context(), &session.Session{Client: c, Stderr: &stderr, Timeout: time.Second}, prepare, true)
 			if cluster.changed.Before(cluster.returns) || !strings.Contains(stderr.String(), "waiting for n1") {
 				t.Errorf("secure %s set the goal at %v and printed %q, want it to wait for n1 until %v", name, cluster.changed, &stderr, cluster.returns)
 			}
 		})
+	}
+}
+
+func TestPrepareLeavesSecuredClusterAlone(t *testing.T) {
+	cluster := new(stoppedMember)
+	c, err := client.New([]string{"https://n0"}, client.Options{Transport: cluster})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	s := &session.Session{Client: c, Stdout: bufio.NewWriter(io.Discard), Stderr: io.Discard, Timeout: time.Second}
+	if err := secure(t.Context(), s, true, true); err != nil || !cluster.changed.IsZero() {
+		t.Errorf("got %v, and a new goal at %v; want no change", err, cluster.changed)
 	}
 }

@@ -115,8 +115,12 @@ func (w *waitFlag) bound(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithTimeout(ctx, w.longest)
 }
 
-// failure reports a lock that is still held, or a wait that timed out. It returns other errors unchanged.
+// failure reports a lock that is still held, a wait that timed out, or a missing permission. It returns
+// other errors unchanged.
 func (w *waitFlag) failure(ctx context.Context, err error, r rival) error {
+	if errors.Is(err, client.ErrForbidden) {
+		return session.WithHint(session.Failure(ctx, err), "an administrator can allow it with "+r.Command("role grant-permission ROLE readwrite -prefix", r.queue))
+	}
 	if errors.Is(err, recipes.ErrHeld) || errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, client.ErrUnavailable) && ctx.Err() == nil {
 		return cmdline.ExitError{Code: session.ExitNotMet, Err: errors.New(r.held + r.name(ctx))}
 	}

@@ -2,14 +2,19 @@ package coordination
 
 import (
 	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // stubbornProcess ignores everything but SIGKILL, and has a starting child that needs a second one.
@@ -85,5 +90,22 @@ func TestSupervise(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestRefusalNamesPrefixToGrant(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(api.HeaderNode, "n0")
+		http.Error(w, `{"code":"forbidden"}`, http.StatusForbidden)
+	}))
+	defer node.Close()
+	for line, want := range map[string]string{"lock shop/nightly go": "_locks/shop%2Fnightly/", "elect a/b me": "_elections/a%2Fb/"} {
+		var stderr strings.Builder
+		env := map[string]string{cmdline.EndpointsVariable: node.URL}
+		p := cmdline.Process{Stdout: io.Discard, Stderr: &stderr, Getenv: func(name string) string { return env[name] }, Environ: func() []string { return nil }}
+		p.Run(t.Context(), &cmdline.Command{Subcommands: Commands()}, strings.Fields("keyval "+line), &stderr)
+		if !strings.Contains(stderr.String(), "readwrite -prefix "+want) {
+			t.Errorf("keyval %s: got %q, want the prefix %s", line, &stderr, want)
+		}
 	}
 }

@@ -33,7 +33,7 @@ func meantFolder(ctx context.Context, s *session.Session) bool {
 		}
 		return false
 	}
-	return len(s.Args) > 0 && changed(client.Prefix(s.Args[0]+"/")) && !changed(client.Key(s.Args[0]))
+	return len(s.Args) > 0 && !s.Literal && changed(client.Prefix(s.Args[0]+"/")) && !changed(client.Key(s.Args[0]))
 }
 
 const historyAbout = `Lists the changes of KEY, of the keys with a prefix, or of all keys, newest first. Deleted keys are
@@ -122,13 +122,15 @@ func history(ctx context.Context, s *session.Session, keys client.Range, f *hist
 	} else {
 		extent += " and is complete after " + session.DescribeMoment(last.Complete)
 	}
+	if listed == 0 && s.MayLookBelow() {
+		if err := s.CheckFolder(ctx); err != nil {
+			return err
+		}
+	}
 	if listed == 0 {
 		extent = "no changes found; " + extent
 	}
 	s.Note("%s", extent)
-	if listed == 0 {
-		s.SuggestPrefix(ctx)
-	}
 	return nil
 }
 
@@ -307,8 +309,8 @@ func printDiff(ctx context.Context, s *session.Session, keys client.Range, since
 		}
 		empty, incomplete = empty && len(page.Items) == 0, incomplete || page.Incomplete
 	}
-	if empty {
-		s.SuggestPrefix(ctx)
+	if empty && s.MayLookBelow() {
+		return incomplete, s.CheckFolder(ctx)
 	}
 	return incomplete, nil
 }

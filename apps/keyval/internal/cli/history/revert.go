@@ -198,7 +198,7 @@ func applyCommand(s *session.Session, cmd *cmdline.Command, target string, done 
 	}
 	words := append([]string{"keyval", cmd.Name}, session.GivenFlags(cmd, except...)...)
 	words = append(words, fmt.Sprintf("-to %s -expect %d", target, done.Revision))
-	return strings.Join(append(words, argumentWords(s.Args)...), " ")
+	return strings.Join(slices.Concat(words, s.ConnectionFlags(cmd), argumentWords(s.Args)), " ")
 }
 
 // revertFailure lists the keys that prevented a revert.
@@ -252,6 +252,9 @@ func purgeCommand() *cmdline.Command {
 			if err != nil {
 				return err
 			}
+			if err := s.CheckFolder(ctx); err != nil {
+				return err
+			}
 			if err := s.Confirm(ctx, "a purge cannot be undone"+remaining(ctx, s, keys), yes); err != nil {
 				return err
 			}
@@ -259,13 +262,9 @@ func purgeCommand() *cmdline.Command {
 			if err != nil {
 				return err
 			}
-			if done.Versions == 0 && meantFolder(ctx, s) {
-				s.Note("warning: nothing was purged, because %s", session.PrefixAdvice(s.Args[0]))
-			} else {
-				awaitPurge(ctx, s)
-				noteArchivedVersions(ctx, s)
-				s.Note("existing backups and exports still hold the purged versions, and a restore brings them back")
-			}
+			awaitPurge(ctx, s)
+			noteArchivedVersions(ctx, s)
+			s.Note("existing backups and exports still hold the purged versions, and a restore brings them back")
 			switch {
 			case s.Format == session.FormatJSON:
 				return s.JSON(done)

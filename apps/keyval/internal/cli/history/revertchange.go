@@ -163,7 +163,7 @@ func (r changeReverter) command(more string, except ...string) string {
 	if more != "" {
 		words = append(words, more)
 	}
-	return strings.Join(append(words, argumentWords(r.Args)...), " ")
+	return strings.Join(slices.Concat(words, r.ConnectionFlags(r.cmd), argumentWords(r.Args)), " ")
 }
 
 // argumentWords returns keys as the last words of a command line.

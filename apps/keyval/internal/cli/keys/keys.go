@@ -106,7 +106,7 @@ func getItem(ctx context.Context, s *session.Session, key string, options []clie
 }
 
 const putAbout = `VALUE can be any text. Use "-" to read it from standard input, or -file to read it from a file, byte
-for byte. If VALUE might look like a flag, put it after --, as in keyval put KEY -- "$value".
+for byte. After --, VALUE is stored even if it is "-" or looks like a flag: keyval put KEY -- "$value".
 
 With -ttl, the key gets a new lease of its own. A later put replaces that deadline, and without -ttl
 makes the key permanent. To keep a key alive for long, renew one lease: see keyval lease grant -h.
@@ -117,11 +117,6 @@ func putCommand() *cmdline.Command {
 	var cond conditionFlags
 	var file, lease string
 	var ttl time.Duration
-	leaseFlag := &cmdline.Setting{
-		Name: "lease", Arg: "ID", NoEnv: true,
-		Usage: "delete the key when this lease expires or is revoked",
-		Parse: cmdline.Text(&lease, cmdline.AnyText),
-	}
 	return session.Define(&cmdline.Command{
 		Name: "put", Args: "KEY [VALUE]", Summary: "store a value under a key",
 		About: cmdline.Prose(putAbout),
@@ -143,7 +138,11 @@ func putCommand() *cmdline.Command {
 				Usage: "read the value from a file",
 				Parse: cmdline.Text(&file, cmdline.CheckFile),
 			},
-			leaseFlag,
+			{
+				Name: "lease", Arg: "ID", NoEnv: true,
+				Usage: "delete the key when this lease expires or is revoked",
+				Parse: cmdline.Text(&lease, cmdline.AnyText),
+			},
 			{
 				Name: "ttl", Arg: "TIME", NoEnv: true,
 				Usage: "delete the key after this time, in whole seconds",
@@ -159,9 +158,6 @@ func putCommand() *cmdline.Command {
 			}
 			if lease != "" && ttl > 0 {
 				return cmdline.Usagef("-ttl and -lease are mutually exclusive: a lease has its own TTL")
-			}
-			if leaseFlag.Given() && lease == "" && ttl == 0 {
-				s.Note("warning: -lease is empty, so the key never expires: check that keyval lease grant has succeeded")
 			}
 			value, err := value(s, file)
 			if err != nil {
@@ -210,7 +206,7 @@ func value(s *session.Session, file string) ([]byte, error) {
 		return s.ReadAll(file)
 	case len(s.Args) < 2:
 		return nil, cmdline.Usagef(`no value: put it after the key, use "-" to read standard input, or use -file FILE`)
-	case s.Args[1] == session.StdinName:
+	case s.Args[1] == session.StdinName && !s.FlagsEnded:
 		return s.ReadAll(session.StdinName)
 	}
 	return []byte(s.Args[1]), nil
@@ -271,7 +267,7 @@ func (f *conditionFlags) conditions() ([]client.Condition, error) {
 }
 
 const delAbout = `Deleting a missing key is not an error unless you pass -if-present. With -prefix, or -from
-and -to, all keys in the range are deleted at one revision; -from '' -to '' deletes every key.
+and -to, all keys in the range are deleted at one revision. An empty -from or -to is an open end.
 
 Lock keys begin with _locks/ and election keys with _elections/. Deleting one takes the lock or
 leadership from its holder immediately, and the holder is named on standard error.
@@ -281,7 +277,8 @@ leadership from its holder immediately, and the holder is named on standard erro
 func delCommand() *cmdline.Command {
 	var keyRange session.RangeFlags
 	var cond conditionFlags
-	flags := cond.settings()[1:] // without -if-absent
+	var all bool
+	flags := append([]*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "all keys", Parse: cmdline.Bool(&all)}}, cond.settings()[1:]...) // without -if-absent
 	return session.Define(&cmdline.Command{
 		Name: "del", Args: "[KEY]", Summary: "delete a key or a range of keys",
 		Aliases: []string{"delete"},
@@ -304,17 +301,21 @@ func delCommand() *cmdline.Command {
 			if err != nil {
 				return err
 			}
-			single := len(s.Args) == 1
+			single, bounded := len(s.Args) == 1, keyRange.Prefix+keyRange.ByFrom.String()+keyRange.ByTo.String() != ""
 			switch {
+			case all && (single || bounded):
+				return cmdline.Usagef("-all cannot be combined with a KEY, a prefix or a bound")
 			case single:
-			case !named:
-				return cmdline.Usagef("del needs a KEY, -prefix PREFIX, or -from KEY -to KEY")
+			case !named && !all:
+				return cmdline.Usagef("del needs a KEY, -prefix PREFIX, -from KEY -to KEY, or -all")
 			case len(conditions) > 0:
 				return cmdline.Usagef("-if-present and -if-revision apply only to a single key")
+			case all:
+				keys = client.Between("", "")
 			case keyRange.ByFrom.Given() != keyRange.ByTo.Given():
 				return cmdline.Usagef("specify both -from and -to: '' stands for the start or the end of the key space")
-			case keyRange.ByPrefix.Given() && keyRange.Prefix == "":
-				return cmdline.Usagef("an empty prefix would delete all keys: to do that, use -from '' -to ''")
+			case !bounded:
+				return cmdline.Usagef("an empty prefix, or two empty bounds, would delete all keys: to do that, use -all")
 			}
 			holders := holders(ctx, s, keys)
 			var done client.Written
@@ -326,8 +327,8 @@ func delCommand() *cmdline.Command {
 			if err == nil {
 				warnEvicted(s, holders)
 			}
-			if err == nil && done.Deleted == 0 {
-				s.SuggestPrefix(ctx)
+			if err == nil && done.Deleted == 0 && s.MayLookBelow() {
+				err = s.CheckFolder(ctx)
 			}
 			return s.ExplainMissingKey(ctx, s.Deleted(done, err), client.Linearizable())
 		},

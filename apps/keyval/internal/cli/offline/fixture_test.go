@@ -45,7 +45,7 @@ func keyvalWith(table plugs.Table, args ...string) outcome {
 
 func run(ctx context.Context, table plugs.Table, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
-	p := cmdline.Process{Stdout: &stdout, Stderr: &stderr, Getenv: func(string) string { return "" }}
+	p := cmdline.Process{Stdout: &stdout, Stderr: &stderr, Getenv: func(string) string { return "" }, Environ: func() []string { return nil }}
 	code := p.Run(ctx, &cmdline.Command{Subcommands: Commands(p, table)}, append([]string{"keyval"}, args...), &stderr)
 	return outcome{code, stdout.String(), stderr.String()}
 }

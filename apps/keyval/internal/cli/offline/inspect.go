@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
@@ -78,7 +79,7 @@ func (p program) inspectCommand(_ context.Context, cmd *cmdline.Command, t targe
 func (p program) inspectDir(dir *datadir.Dir, given plugs.Choice, selected entryRange) (err error) {
 	store, err := p.openLog(dir, given)
 	if err != nil {
-		return fmt.Errorf("%w; run keyval log verify %s for details", err, dir.Path())
+		return fmt.Errorf("%w; run keyval log verify %s for details", err, shellword.Quote(dir.Path()))
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	in, err := inspect(dir, store)

@@ -118,7 +118,7 @@ func TestLogRejectsInvalidArguments(t *testing.T) {
 		{[]string{"verify", path, path}, "unexpected arguments after the data directory"},
 		{[]string{"inspect", "-entries", "9:1", path}, `-entries "9:1": expected FROM:TO`},
 		{[]string{"inspect", "-entries", "x", path}, `expected FROM:TO`},
-		{[]string{"inspect", "-entries=", path}, `expected FROM:TO`},
+		{[]string{"inspect", "-entries=", path}, `-entries is empty`},
 		{[]string{"inspect", "-log-store", "wal", path}, "uses the log store bolt, but -log-store is wal"},
 		{[]string{"verify", "-log-store", "wal", path}, "uses the log store bolt, but -log-store is wal"},
 		{[]string{"inspect", "-log-store", "bolt:x=y", path}, "it takes freelist=map|array"},

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
@@ -59,7 +60,7 @@ func (p program) prune(dir *datadir.Dir, remove bool) (kept, removed []string, e
 	}
 	if !remove {
 		for _, o := range old {
-			p.PrintLine("kept the old log in %s: once the node is running well, stop it again and remove the old log with keyval log migrate -prune %s", o, dir.Path())
+			p.PrintLine("kept the old log in %s: once the node is running well, stop it again and remove the old log with keyval log migrate -prune %s", o, shellword.Quote(dir.Path()))
 		}
 		return old, nil, nil
 	}
@@ -188,7 +189,7 @@ func (m *migration) unchanged(err error) error {
 func (m *migration) span(ctx context.Context, from logstore.Store, marker datadir.Marker) (migrate.Span, error) {
 	span, err := migrate.Newest(ctx, from)
 	if err != nil {
-		return span, fmt.Errorf("%w; run keyval log verify %s for details", m.unchanged(err), m.dir.Path())
+		return span, fmt.Errorf("%w; run keyval log verify %s for details", m.unchanged(err), shellword.Quote(m.dir.Path()))
 	}
 	all, err := snapshots.Read(m.dir.SnapshotBase())
 	if err != nil {
@@ -200,7 +201,7 @@ func (m *migration) span(ctx context.Context, from logstore.Store, marker datadi
 		return span, logcheck.Lost(m.dir, m.dir.Path())
 	case span.Len() > 0 && span.First > newest+1:
 		return span, fmt.Errorf("%s is unchanged: entries %d to %d are missing: the log begins at %d and no readable snapshot reaches it: restore the snapshots, or run keyval rejoin %[1]s",
-			m.dir.Path(), newest+1, span.First-1, span.First)
+			shellword.Quote(m.dir.Path()), newest+1, span.First-1, span.First)
 	}
 	return span, nil
 }
@@ -235,7 +236,7 @@ func (m *migration) copyTo(ctx context.Context, from logstore.Store, draft datad
 		return migrate.Verify(ctx, from, to, span, show.Update)
 	})
 	if errors.Is(err, migrate.ErrDiffers) {
-		return fmt.Errorf("%w: discard the copy with keyval log migrate -prune %s, and start again", err, m.dir.Path())
+		return fmt.Errorf("%w: discard the copy with keyval log migrate -prune %s, and start again", err, shellword.Quote(m.dir.Path()))
 	}
 	return err
 }

@@ -90,7 +90,7 @@ func checkNotSetAside(path string) error {
 		return err
 	}
 	if folder := dir.LastSetAside(); folder != "" {
-		return fmt.Errorf("%s has not joined a cluster since keyval rejoin: recover its earlier data with keyval recover %s, and start the node on that directory", dir.Path(), folder)
+		return fmt.Errorf("%s has not joined a cluster since keyval rejoin: recover its earlier data with keyval recover %s, and start the node on that directory", dir.Path(), shellword.Quote(folder))
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (p program) recoverNode(ctx context.Context, dir *datadir.Dir, given plugs.
 	at := slices.IndexFunc(remains.Members, func(other node.Member) bool { return other.ID == m.NodeID })
 	if at < 0 {
 		return fmt.Errorf("%s has no record of %s as a member of cluster %s: recover another node, and then run keyval rejoin %s",
-			dir.Path(), m.NodeID, m.ClusterID, dir.Path())
+			dir.Path(), m.NodeID, m.ClusterID, shellword.Quote(dir.Path()))
 	}
 	self := remains.Members[at]
 	others := slices.Delete(slices.Clone(remains.Members), at, at+1)
@@ -157,7 +157,7 @@ func (p program) recoverNode(ctx context.Context, dir *datadir.Dir, given plugs.
 			p.warn("this node has no CA key, so recovery would create a new CA, which no client trusts yet: to keep the old one, first copy a voter's ca.key into %s",
 				datadir.SecurityDir(dir.Path()))
 		}
-		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", dir.Path())
+		p.PrintLine("\nNothing was changed. To recover, run keyval recover %s.", shellword.Quote(dir.Path()))
 		return p.printJSON(result)
 	}
 	if err := p.refound(dir, remains, self.Peer, newCA); err != nil {
@@ -230,9 +230,9 @@ func (l logUntil) LastIndex() (uint64, error) {
 // explainUnreadable adds the remedy to an error of readRemains.
 func explainUnreadable(err error, dir string) error {
 	if large, ok := errors.AsType[*node.RestoreTooLargeError](err); ok {
-		return fmt.Errorf("%w, more than this process may use: run it with more, or save the data from before that restore with keyval log backup -until %d -file FILE %s", err, large.Index-1, dir)
+		return fmt.Errorf("%w, more than this process may use: run it with more, or save the data from before that restore with keyval log backup -until %d -file FILE %s", err, large.Index-1, shellword.Quote(dir))
 	}
-	return fmt.Errorf("%w; run keyval log verify %s for details", err, dir)
+	return fmt.Errorf("%w; run keyval log verify %s for details", err, shellword.Quote(dir))
 }
 
 // printRemains prints the state that the recovery starts from, and its risks.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/tlsflags"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
@@ -212,7 +213,7 @@ func withoutCluster(dir *datadir.Dir, path string) string {
 	case !dir.HasData():
 		return "restore a backup into a new one"
 	}
-	return path + onlyCopy + "run keyval recover " + path + ", or save it with keyval log backup and restore it into a node with a new directory"
+	return path + onlyCopy + "run keyval recover " + shellword.Quote(path) + ", or save it with keyval log backup and restore it into a node with a new directory"
 }
 
 // confirm asks whether to continue. It never reads the standard input of a script. The answer may take

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
@@ -250,17 +251,17 @@ func (v *verifier) checkCluster(where string, index uint64, id string) {
 func (v *verifier) checkOldLogs() error {
 	store, there, err := v.dir.Unfinished()
 	if err != nil {
-		v.problem("migration.json", err.Error(), "keyval log migrate -prune "+v.dir.Path())
+		v.problem("migration.json", err.Error(), "keyval log migrate -prune "+shellword.Quote(v.dir.Path()))
 		return nil
 	}
 	if there {
 		v.note(v.dir.Path(), fmt.Sprintf("a migration to %s is unfinished: keyval log migrate -to %s %s resumes it, and -prune abandons it",
-			store, store, v.dir.Path()))
+			store, store, shellword.Quote(v.dir.Path())))
 		return nil
 	}
 	old, err := v.dir.OldLogs()
 	for _, dir := range old {
-		v.note(dir, "this log is left over from a migration: keyval log migrate -prune "+v.dir.Path()+" removes it")
+		v.note(dir, "this log is left over from a migration: keyval log migrate -prune "+shellword.Quote(v.dir.Path())+" removes it")
 	}
 	return err
 }

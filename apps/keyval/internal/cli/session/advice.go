@@ -36,19 +36,26 @@ func (s *Session) ExplainMissingKey(ctx context.Context, err error, level client
 
 // prefixHint returns the advice to use -prefix, or "" if KEY does not look like a prefix.
 func (s *Session) prefixHint(ctx context.Context, level client.ReadOption) string {
-	// A user may be allowed to read only KEY. A script of that user must not fill the audit log with
-	// denied requests for the keys after it.
-	unattended := (s.Login != nil || s.token != nil || s.TLSConfig != nil) && !cmdline.IsTerminal(s.Stderr)
-	if len(s.Args) == 0 || unattended && !strings.HasSuffix(s.Args[0], "/") || !s.MeantPrefix(ctx, level) {
+	if len(s.Args) > 0 && strings.HasSuffix(s.Args[0], "*") && !s.Literal && s.cmd.Name == "get" {
+		return WildcardAdvice(s.Args[0], "-prefix ")
+	}
+	if !s.MayLookBelow() || !s.MeantPrefix(ctx, level) {
 		return ""
 	}
 	return PrefixAdvice(s.Args[0])
 }
 
+// MayLookBelow reports whether to read the keys below KEY, only to find a mistake. A user may be allowed
+// to read only KEY, and a script of that user must not fill the audit log with denied requests.
+func (s *Session) MayLookBelow() bool {
+	unattended := (s.Login != nil || s.token != nil || s.TLSConfig != nil) && !cmdline.IsTerminal(s.Stderr)
+	return len(s.Args) > 0 && (!unattended || strings.HasSuffix(s.Args[0], "/"))
+}
+
 // MeantPrefix reports whether KEY does not exist, and looks like a folder. Other keys that begin with it
 // do not count: user/1 can be absent next to user/10, which the advice must not put at risk.
 func (s *Session) MeantPrefix(ctx context.Context, level client.ReadOption) bool {
-	if len(s.Args) == 0 {
+	if len(s.Args) == 0 || s.Literal {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -114,33 +121,4 @@ func (s *Session) servesStaleReads(ctx context.Context) bool {
 	defer cancel()
 	self, err := s.Self(ctx)
 	return err == nil && !self.Enforced && s.answersSmallRead(ctx, client.Stale(0))
-}
-
-// warnOfWildcard warns if the command's KEY or PREFIX ends in * and selects no key. It asks only about
-// the keys that the command names, because the user may not be allowed to read others.
-func (s *Session) warnOfWildcard(ctx context.Context, cmd *cmdline.Command) {
-	text, keys, flag := "", client.Prefix, "-prefix "
-	switch prefix := cmd.Flag("-prefix"); {
-	case prefix != nil && prefix.Given() && !prefix.IsBoolFlag():
-		text = prefix.String()
-	case len(s.Args) == 0:
-	case cmd.Args == "[KEY]":
-		text, keys = s.Args[0], client.Key
-	case strings.Contains(cmd.Args, "PREFIX"):
-		text, flag = s.Args[0], "the argument "
-	}
-	if !strings.HasSuffix(text, "*") {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	if n, _, err := s.Count(ctx, keys(text), client.Stale(0)); err == nil && n == 0 {
-		s.NoteWildcard(text, flag)
-	}
-}
-
-// NoteWildcard says how to write text, which ends in *, as a prefix. flag precedes that prefix.
-func (s *Session) NoteWildcard(text, flag string) {
-	prefix := strings.TrimRight(text, "*")
-	s.Note("warning: * is not a wildcard; for the keys that begin with %s, use %s%s", cmdline.QuoteTruncated(prefix), flag, shellword.Quote(prefix))
 }

@@ -158,13 +158,18 @@ func forCommandLine(detail string) string {
 	return LocalTimes(detail)
 }
 
-// PartlyDone returns the error for a command that writes in batches, and can be repeated.
-func PartlyDone(ctx context.Context, err error, done string) error {
+// PartlyFailed is [Failure] for a command that makes several writes.
+func PartlyFailed(ctx context.Context, err error) error {
 	err = Failure(ctx, err)
 	if exit, ok := errors.AsType[cmdline.ExitError](err); ok {
-		// The cluster's assurance holds only for the last batch.
+		// The cluster's assurance holds only for one of them.
 		exit.Err = errors.New(strings.Replace(err.Error(), "; nothing was changed", "", 1))
-		err = exit
+		return exit
 	}
-	return fmt.Errorf("%w; %s so far: once that is solved, run the command again to finish", err, done)
+	return err
+}
+
+// PartlyDone returns the error for a command that writes in batches, and can be repeated.
+func PartlyDone(ctx context.Context, err error, done string) error {
+	return fmt.Errorf("%w; %s so far: once that is solved, run the command again to finish", PartlyFailed(ctx, err), done)
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -22,7 +21,7 @@ type PrefixFlag struct {
 // Setting returns the flag.
 func (f *PrefixFlag) Setting() *cmdline.Setting {
 	f.Flag = &cmdline.Setting{
-		Name: "prefix", Arg: "PREFIX", NoEnv: true,
+		Name: "prefix", Arg: "PREFIX", NoEnv: true, MayBeEmpty: true,
 		Usage: "all keys with this prefix",
 		Parse: cmdline.Text(&f.Prefix, cmdline.AnyText),
 	}
@@ -62,17 +61,17 @@ type RangeFlags struct {
 // Settings returns the flags.
 func (f *RangeFlags) Settings() []*cmdline.Setting {
 	f.ByPrefix = &cmdline.Setting{
-		Name: "prefix", Arg: "PREFIX", NoEnv: true,
+		Name: "prefix", Arg: "PREFIX", NoEnv: true, MayBeEmpty: true,
 		Usage: "all keys with this prefix",
 		Parse: cmdline.Text(&f.Prefix, cmdline.AnyText),
 	}
 	f.ByFrom = &cmdline.Setting{
-		Name: "from", Arg: "KEY", NoEnv: true,
+		Name: "from", Arg: "KEY", NoEnv: true, MayBeEmpty: true,
 		Usage: "first key of the range, in byte order",
 		Parse: cmdline.Text(&f.from, cmdline.AnyText),
 	}
 	f.ByTo = &cmdline.Setting{
-		Name: "to", Arg: "KEY", NoEnv: true,
+		Name: "to", Arg: "KEY", NoEnv: true, MayBeEmpty: true,
 		Usage: "key at which the range ends (exclusive)",
 		Parse: cmdline.Text(&f.to, cmdline.AnyText),
 	}
@@ -96,11 +95,6 @@ func (f *RangeFlags) keys() (r client.Range, named bool, err error) {
 // KeysOr returns the range that the flags select or, if there is an argument instead, the result of
 // calling of with it.
 func (f *RangeFlags) KeysOr(s *Session, of func(string) client.Range) (r client.Range, named bool, err error) {
-	for _, bound := range []*cmdline.Setting{f.ByFrom, f.ByTo} {
-		if bound.Given() && looksLikeMoment(bound.String()) {
-			s.Note("warning: -%s %s is a key, not a time or a revision: for those, see keyval history, list -at or watch -since", bound.Name, shellword.Quote(bound.String()))
-		}
-	}
 	r, named, err = f.keys()
 	if err != nil || len(s.Args) == 0 {
 		return r, named, err

@@ -91,7 +91,7 @@ func (s *Session) NoteBareRevisions(moments ...*MomentFlag) {
 }
 
 // CheckMoments prepares a read of the history of keys, whose options are given. Nodes read a revision
-// that does not exist yet as now, which would hide a typo or a revision of another cluster, so it warns.
+// that does not exist yet as now, which would hide a typo or a revision of another cluster, so it refuses one.
 func (s *Session) CheckMoments(ctx context.Context, keys client.Range, options []client.ReadOption, moments ...*MomentFlag) error {
 	if err := s.CheckReadable(ctx, moments...); err != nil {
 		return err
@@ -107,7 +107,7 @@ func (s *Session) CheckMoments(ctx context.Context, keys client.Range, options [
 				return err
 			}
 			if page.Revision < f.Revision {
-				s.Note("warning: %s r%d does not exist yet, so it means now: the cluster is at r%d", f.Label(), f.Revision, page.Revision)
+				return cmdline.Usagef("%s r%d does not exist yet: the cluster is at r%d; for the present, use %[1]s now", f.Label(), f.Revision, page.Revision)
 			}
 		}
 	}

@@ -8,10 +8,12 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 )
 
-// GivenFlags returns the flags that were given, apart from some, as words for a shell.
+// GivenFlags returns the flags that were given, apart from some and the connection flags, as words for a
+// shell.
 func GivenFlags(cmd *cmdline.Command, except ...string) (words []string) {
+	connection := cmdline.Command{Flags: new(Session).ConnectionSettings()}
 	for _, f := range cmd.Flags {
-		if f.Given() && !slices.Contains(except, f.Name) {
+		if f.Given() && !slices.Contains(except, f.Name) && connection.Flag("-"+f.Name) == nil {
 			words = append(words, FlagText(f))
 		}
 	}
@@ -32,6 +34,21 @@ func (s *Session) ConnectionFlags(cmd *cmdline.Command) (words []string) {
 	return words
 }
 
+// Command returns another command for this cluster, for the user to paste. It quotes args, and adds the
+// connection flags that were chosen.
+func (s *Session) Command(name string, args ...string) string {
+	words := []string{"keyval", name}
+	for _, arg := range args {
+		words = append(words, shellword.Quote(arg))
+	}
+	for _, setting := range new(Session).ConnectionSettings() {
+		if f := s.cmd.Flag("-" + setting.Name); f.Chosen() && f.Name != "timeout" {
+			words = append(words, FlagText(f))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
 // EndpointsFlag names the cluster, even if a login chose it: a later login would choose another.
 func (s *Session) EndpointsFlag() string {
 	return "-endpoints " + shellword.Quote(strings.Join(s.Endpoints, ","))
@@ -42,6 +59,8 @@ func FlagText(f *cmdline.Setting) string {
 	switch {
 	case f.Arg == "FILE" && !f.Given():
 		return "-" + f.Name + " " + shellword.Quote(FullName(f.String()))
+	case !f.IsBoolFlag() && strings.HasPrefix(f.String(), "-"): // it may look like a flag
+		return "-" + f.Name + "=" + shellword.Quote(f.String())
 	case !f.IsBoolFlag():
 		return "-" + f.Name + " " + shellword.Quote(f.String())
 	case f.String() == "true":

@@ -38,13 +38,16 @@ type Action struct {
 // Define makes cmd connect to a cluster and run a. It adds the flags that all such commands have, and
 // returns cmd.
 func Define(cmd *cmdline.Command, a Action) *cmdline.Command {
-	s := &Session{Plugs: a.Plugs, skipLogin: a.SkipLogin}
+	s := &Session{Plugs: a.Plugs, skipLogin: a.SkipLogin, cmd: cmd}
 	if a.Message {
 		cmd.Flags = append(cmd.Flags, &cmdline.Setting{
-			Name: "m", Arg: "TEXT", NoEnv: true,
+			Name: "m", Arg: "TEXT", NoEnv: true, MayBeEmpty: true,
 			Usage: "the reason for the change, which keyval history shows",
 			Parse: cmdline.Text(&s.message, api.CheckMessage),
 		})
+	}
+	if selectsKeys(cmd) {
+		cmd.Flags = append(cmd.Flags, literalSetting(&s.Literal))
 	}
 	if a.Formats == nil {
 		a.Formats = []Format{FormatTable, FormatJSON}
@@ -56,7 +59,7 @@ func Define(cmd *cmdline.Command, a Action) *cmdline.Command {
 	cmd.Flags = slices.Concat(cmd.Flags, []*cmdline.Setting{formatSetting(&s.Format, a.Formats)}, connection)
 	cmd.Footer = "See keyval help client for -endpoints, -timeout, TLS, logins and exit codes."
 	cmd.Run = func(ctx context.Context, c *cmdline.Call) error {
-		s.Args, s.Version, s.Getenv = c.Args, c.Version, c.Getenv
+		s.Args, s.FlagsEnded, s.Version, s.Getenv = c.Args, c.FlagsEnded, c.Version, c.Getenv
 		s.Stdout, s.Stderr, s.OnTerminal = bufio.NewWriter(c.Stdout), c.Stderr, cmdline.IsTerminal(c.Stdout)
 		s.ChildStdin, s.ChildStdout = c.Stdin, c.Stdout
 		return s.runAction(ctx, c.Process, cmd, a)
@@ -84,6 +87,9 @@ type Session struct {
 	shown        map[string]*client.Login // the last result of loginByCertificate, keyed by endpoints
 	Cancel       context.CancelCauseFunc  // cancels the command when no node is reachable
 	Args         []string
+	FlagsEnded   bool // as in [cmdline.Call]
+	Literal      bool // -literal was given
+	cmd          *cmdline.Command
 	skipLogin    bool   // as in the action
 	message      string // the value of -m
 	Format       Format
@@ -166,9 +172,11 @@ func (s *Session) runAction(ctx context.Context, p cmdline.Process, cmd *cmdline
 	s.Stdin = interruptible(ctx, p.Stdin)
 	s.Questions = p.Ask(s.Stdin)
 	if a.Offline == nil || !a.Offline() {
-		s.warnOfWildcard(ctx, cmd)
+		err = s.checkKeys(ctx, cmd)
 	}
-	err = a.Run(s.withMessage(ctx), s)
+	if err == nil {
+		err = a.Run(s.withMessage(ctx), s)
+	}
 	if errors.Is(err, client.ErrUnauthorized) {
 		if !s.skipLogin && !slices.Equal(to.Endpoints, s.Endpoints) { // the command has found other nodes
 			to, _ = s.Route(ctx, s.Endpoints) // it has used that route

@@ -96,7 +96,9 @@ func exportCommand() *cmdline.Command {
 				}
 				nameOf = prefixStripper(prefix, as)
 			}
-			warnOfExtension(s, file, as)
+			if err := checkExtension(file, as); err != nil && !cmd.Flag("-format").Given() {
+				return err
+			}
 			export := func(to io.Writer) error { return export(ctx, s, to, as, nameOf, r, options) }
 			if file == "" {
 				return export(s.Stdout)
@@ -145,25 +147,22 @@ var extensionFormats = map[string][]interchange.Format{
 	".properties": nil, ".toml": nil, ".ini": nil, ".xml": nil, ".xlsx": nil, ".gz": nil, ".zst": nil,
 }
 
-// warnOfExtension warns if a file's name suggests another format. The name does not select the
-// format, because scripts rely on the default.
-func warnOfExtension(s *session.Session, file string, format interchange.Format) {
+// checkExtension refuses a file whose name suggests another format than the default. The name does not
+// select the format, because scripts rely on the default.
+func checkExtension(file string, format interchange.Format) error {
 	name := strings.ToLower(filepath.Base(file))
 	suitable, known := extensionFormats[filepath.Ext(name)]
 	if !known && strings.HasPrefix(name, ".env.") {
 		suitable, known = extensionFormats[".env"]
 	}
 	if !known || slices.Contains(suitable, format) {
-		return
+		return nil
 	}
-	what, remedy := string(format), "export cannot write the format that its name suggests"
-	if format == interchange.FormatKeyval {
-		what = "JSON lines"
-	}
+	remedy := "export cannot write the format that its name suggests"
 	if len(suitable) > 0 {
 		remedy = "to match its name, use -format " + string(suitable[0])
 	}
-	s.Note("warning: writing %s as %s: %s", file, what, remedy)
+	return cmdline.Usagef("%s would hold JSON lines: %s; for JSON lines, add -format %s", file, remedy, format)
 }
 
 // export writes a range at a single revision, that of the first page: nodes keep a listing's

@@ -84,19 +84,21 @@ func (p *prefixImporter) run(ctx context.Context) error {
 
 // load reads the whole input. Where a format allows a key to repeat, the last value wins.
 func (p *prefixImporter) load(ctx context.Context) error {
-	if p.prefix == "" {
-		return cmdline.Usagef("-prefix is empty: specify one such as shop/, or leave the flag out")
-	}
 	if _, err := p.isRegular(); err != nil {
 		return err
 	}
 	p.file, p.skipped = rewrite.KeySet{}, map[string]bool{}
 	p.onLeased = func(key string) { p.skipped[p.prefix+key] = true }
 	prefixed := uint64(0)
+	isWord := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
+	last, _ := utf8.DecodeLastRuneInString(p.prefix)
+	joined := false // the prefix runs into a name
 	count, err := p.read(ctx, "reading", false, func(item interchange.Item) error {
 		if strings.HasPrefix(item.Key, p.prefix) {
 			prefixed++
 		}
+		first, _ := utf8.DecodeRuneInString(item.Key)
+		joined = joined || isWord(last) && isWord(first)
 		key := p.prefix + item.Key
 		p.file[key] = &api.KeyValue{Key: key, Value: item.Value}
 		return nil
@@ -105,10 +107,10 @@ func (p *prefixImporter) load(ctx context.Context) error {
 		return fmt.Errorf("%w; nothing was stored", err)
 	}
 	if count > 0 && prefixed == count {
-		p.Note("warning: the file's keys already begin with %q, and -prefix adds it again: leave the flag out, or export with -strip-prefix", p.prefix)
+		return p.Mistake("the file's keys already begin with %q, and -prefix adds it again: leave the flag out, or export with -strip-prefix", p.prefix)
 	}
-	if last, _ := utf8.DecodeLastRuneInString(p.prefix); unicode.IsLetter(last) || unicode.IsDigit(last) {
-		p.Note("warning: nothing separates the prefix from the names: for a folder, use -prefix %s", shellword.Quote(p.prefix+"/"))
+	if joined {
+		return p.Mistake("nothing separates the prefix from the names: for a folder, use -prefix %s", shellword.Quote(p.prefix+"/"))
 	}
 	return nil
 }

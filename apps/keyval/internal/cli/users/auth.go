@@ -1,6 +1,7 @@
 package users
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -380,14 +381,17 @@ func roleCommands() []*cmdline.Command {
 			Flags: grant.settings(),
 		}, session.Action{
 			Run: func(ctx context.Context, s *session.Session) error {
-				g, err := grant.parse(s.Args[1:], true)
+				grants, err := grant.parse(s.Args[1:], true)
+				if err == nil && len(s.Args) == 3 && strings.HasSuffix(s.Args[2], "*") { // as a prefix is printed
+					err = s.Mistake("%s", session.WildcardAdvice(s.Args[2], "-prefix "))
+				}
 				if err != nil {
 					return err
 				}
-				if len(s.Args) == 3 && strings.HasSuffix(s.Args[2], "*") { // as a prefix is printed
-					s.NoteWildcard(s.Args[2], "-prefix ")
+				for _, g := range grants {
+					err = cmp.Or(err, done(s, s.GrantPermission(ctx, s.Args[0], g), "role", s.Args[0], "may", describeGrant(g, true)))
 				}
-				return done(s, s.GrantPermission(ctx, s.Args[0], g), "role", s.Args[0], "may", describeGrant(g, true))
+				return errors.Join(err, s.Stdout.Flush())
 			},
 		}),
 		session.Define(&cmdline.Command{
@@ -399,15 +403,20 @@ func roleCommands() []*cmdline.Command {
 			Flags: revoke.settings(),
 		}, session.Action{
 			Run: func(ctx context.Context, s *session.Session) error {
-				g, err := revoke.parse(s.Args[1:], false)
+				grants, err := revoke.parse(s.Args[1:], false)
 				if err != nil {
 					return err
 				}
-				err = s.RevokePermission(ctx, s.Args[0], g)
-				if err != nil && len(s.Args) == 2 && strings.HasSuffix(s.Args[1], "*") {
-					s.NoteWildcard(s.Args[1], "-prefix ")
+				for _, g := range grants { // one that the role lacks must not keep the others in force
+					err = cmp.Or(err, done(s, s.RevokePermission(ctx, s.Args[0], g), "role", s.Args[0], "no longer has the permission for", describeGrant(g, false)))
 				}
-				return done(s, err, "role", s.Args[0], "no longer has the permission for", describeGrant(g, false))
+				if err != nil && len(s.Args) == 2 && strings.HasSuffix(s.Args[1], "*") {
+					s.Note("%s", session.WildcardAdvice(s.Args[1], "-prefix "))
+				}
+				if err != nil && len(grants) > 1 {
+					return session.PartlyFailed(ctx, errors.Join(err, s.Stdout.Flush()))
+				}
+				return err
 			},
 		}),
 	}
@@ -416,7 +425,7 @@ func roleCommands() []*cmdline.Command {
 // grantFlags are the flags that select what a permission covers.
 type grantFlags struct {
 	prefix, fromKey bool
-	right           string
+	rights          []string
 }
 
 func (f *grantFlags) settings() []*cmdline.Setting {
@@ -425,33 +434,40 @@ func (f *grantFlags) settings() []*cmdline.Setting {
 		{Name: "prefix", NoEnv: true, Usage: "apply to all keys with the prefix KEY, which may be empty", Parse: cmdline.Bool(&f.prefix)},
 		{Name: "from-key", NoEnv: true, Usage: "apply to KEY and all keys after it", Parse: cmdline.Bool(&f.fromKey)},
 		{
-			Name: "right", Arg: "PERMISSION", NoEnv: true, Usage: "an administrative permission instead of keys: " + strings.Join(rights, ", "), Words: rights,
-			Parse: cmdline.OneOf(&f.right, rights...),
+			Name: "right", Arg: "PERMISSION", NoEnv: true, Usage: "an administrative permission instead of keys: " + strings.Join(rights, ", ") + "; repeat it for several", Words: rights,
+			Repeated: true, Parse: func(text string) error {
+				if !slices.Contains(f.rights, text) {
+					f.rights = append(f.rights, text)
+				}
+				return cmdline.OneOf(new(string), rights...)(text)
+			},
 		},
 	}
 }
 
-// parse builds a grant from the arguments after the role.
-func (f *grantFlags) parse(args []string, withAccess bool) (g api.Grant, err error) {
-	if g.Right = f.right; f.right != "" {
+// parse builds the grants from the arguments after the role.
+func (f *grantFlags) parse(args []string, withAccess bool) (grants []api.Grant, err error) {
+	if f.rights != nil {
 		if len(args) > 0 || f.prefix || f.fromKey {
-			return g, cmdline.Usagef("-right takes no keys: use only -right %s ROLE", f.right)
+			return nil, cmdline.Usagef("-right takes no keys: use only -right %s ROLE", f.rights[0])
 		}
-		return g, nil
+		for _, right := range f.rights {
+			grants = append(grants, api.Grant{Right: right})
+		}
+		return grants, nil
 	}
 	access := api.AccessReadWrite // ignored when revoking
 	if withAccess {
 		if len(args) == 0 {
-			return g, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or ROLE -right PERMISSION")
+			return nil, cmdline.Usagef("no permission given: use keyval role grant-permission ROLE read|write|readwrite KEY [END], or ROLE -right PERMISSION")
 		}
 		if err := cmdline.OneOf(&access, api.AccessRead, api.AccessWrite, api.AccessReadWrite)(args[0]); err != nil {
-			return g, cmdline.Usagef("ACCESS %q: %w", args[0], err)
+			return nil, cmdline.Usagef("ACCESS %q: %w", args[0], err)
 		}
 		args = args[1:]
 	}
 	p, err := f.permission(access, args)
-	g.Permission = &p
-	return g, err
+	return []api.Grant{{Permission: &p}}, err
 }
 
 func (f *grantFlags) permission(access string, args []string) (p api.Permission, err error) {

@@ -156,8 +156,8 @@ func revokeToken(ctx context.Context, s *session.Session, id string) error {
 	for _, t := range after {
 		later := t.User == revoked.User && tokenNumber(t.ID) > tokenNumber(id) // ids increase
 		if later && session.ValidAt(revoked, t.Created) && session.ValidAt(t, time.Now()) {
-			s.Note("token %s (%s, %q) of the same user was created while token %s was valid, and still works: if you do not recognize it, run keyval token revoke %[1]s",
-				t.ID, t.Kind, t.Name, id)
+			s.Note("token %s (%s, %q) of the same user was created while token %s was valid, and still works: if you do not recognize it, run %s",
+				t.ID, t.Kind, t.Name, id, s.Command("token revoke", t.ID))
 		}
 	}
 	return nil

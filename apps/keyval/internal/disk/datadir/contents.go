@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -84,7 +85,7 @@ func (d *Dir) listContents() (marked bool, err error) {
 		}
 	}
 	if err == nil && exists(d.path, lockName) && exists(d.path, snapshotsName) {
-		err = fmt.Errorf("%s holds a node's files, but no %s, which identifies the node: restore it, or run keyval rejoin %s", d.path, markerName, d.root)
+		err = fmt.Errorf("%s holds a node's files, but no %s, which identifies the node: restore it, or run keyval rejoin %s", d.path, markerName, shellword.Quote(d.root))
 	}
 	if foreign != "" && err == nil {
 		err = fmt.Errorf("%s is not a keyval data directory: it has no %s and holds %s: use another directory",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -73,7 +74,7 @@ func (d *Dir) SetCluster(id string) error {
 	return d.change(func(m *Marker) error {
 		if m.Member && m.ClusterID != id {
 			return fmt.Errorf("%s belongs to cluster %s, not %s: to join that one, run keyval rejoin -join ADDR %s",
-				d.path, m.ClusterID, id, d.root)
+				d.path, m.ClusterID, id, shellword.Quote(d.root))
 		}
 		m.ClusterID = id
 		return nil

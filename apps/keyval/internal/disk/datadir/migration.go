@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -216,11 +217,11 @@ func (d *Dir) readMigration() (f migrationFile, there bool, err error) {
 	}
 	dec := json.NewDecoder(bytes.NewReader(b))
 	if err := dec.Decode(&f); err != nil {
-		return f, false, fmt.Errorf("%s cannot be read: remove it with keyval log migrate -prune %s: %w", name, d.path, err)
+		return f, false, fmt.Errorf("%s cannot be read: remove it with keyval log migrate -prune %s: %w", name, shellword.Quote(d.path), err)
 	}
 	if f.Format != migrationFormat || !copyDirName.MatchString(f.To) {
 		return f, false, fmt.Errorf("%s has format %d, but this program supports %d: upgrade it, or remove the copy with keyval log migrate -prune %s",
-			name, f.Format, migrationFormat, d.path)
+			name, f.Format, migrationFormat, shellword.Quote(d.path))
 	}
 	return f, true, nil
 }

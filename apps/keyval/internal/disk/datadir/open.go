@@ -12,6 +12,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -256,7 +257,7 @@ func (d *Dir) adopt(b []byte, o Options) error {
 			d.path, m.NodeID, m.NodeID, want.NodeID)
 	default:
 		return fmt.Errorf("%s uses -log-store=%s, not %s: start without -log-store and KEYVAL_LOG_STORE, or move its log with keyval log migrate -to %s %s",
-			d.path, m.LogStore, want.LogStore, want.LogStore, d.path)
+			d.path, m.LogStore, want.LogStore, want.LogStore, shellword.Quote(d.path))
 	}
 }
 
@@ -268,7 +269,7 @@ func (d *Dir) parseMarker(b []byte) (Marker, error) {
 	}
 	if err != nil {
 		return Marker{}, fmt.Errorf("%s %w, and it identifies this directory's node: restore it, or run keyval rejoin %s: %w",
-			d.file(markerName), ErrDamagedMarker, d.root, err)
+			d.file(markerName), ErrDamagedMarker, shellword.Quote(d.root), err)
 	}
 	return m, nil
 }
@@ -307,7 +308,7 @@ func (d *Dir) makeDir(name string) error {
 	err := os.Mkdir(d.file(name), 0o700)
 	if errors.Is(err, fs.ErrExist) {
 		if _, err := os.Stat(d.file(name)); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s is a link to a missing directory: mount its disk or, if that is lost, run keyval rejoin %s", d.file(name), d.root)
+			return fmt.Errorf("%s is a link to a missing directory: mount its disk or, if that is lost, run keyval rejoin %s", d.file(name), shellword.Quote(d.root))
 		}
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/gofrs/flock"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -165,7 +166,7 @@ func (d *Dir) checkNotRejoining() error {
 	if !d.Rejoining() {
 		return nil
 	}
-	return fmt.Errorf("%s is being set aside, and that was interrupted: finish it with keyval rejoin %s", d.path, d.root)
+	return fmt.Errorf("%s is being set aside, and that was interrupted: finish it with keyval rejoin %s", d.path, shellword.Quote(d.root))
 }
 
 // SetAsideDir returns the directory that holds one folder for each [Dir.SetAside]. It may not exist.
@@ -293,7 +294,7 @@ func FinishSetAside(dir string) (folder string, finished bool, err error) {
 		_, err = decodeMarker(plan.Marker)
 	}
 	if err != nil || strings.ContainsAny(plan.To, `/\`) {
-		return "", false, fmt.Errorf("%s is damaged: move that file away, and run keyval rejoin %s", d.file(rejoinName), d.root)
+		return "", false, fmt.Errorf("%s is damaged: move that file away, and run keyval rejoin %s", d.file(rejoinName), shellword.Quote(d.root))
 	}
 	folder, err = d.finishSetAside(plan)
 	return folder, err == nil, err
@@ -314,7 +315,7 @@ func (d *Dir) finishSetAside(plan rejoinFile) (folder string, err error) {
 	)
 	for _, do := range steps {
 		if err := d.step(do); err != nil {
-			return "", fmt.Errorf("%w; nothing is lost: correct that, and run keyval rejoin %s again", d.explain("cannot set aside the data in", err), d.root)
+			return "", fmt.Errorf("%w; nothing is lost: correct that, and run keyval rejoin %s again", d.explain("cannot set aside the data in", err), shellword.Quote(d.root))
 		}
 	}
 	d.mu.Lock()

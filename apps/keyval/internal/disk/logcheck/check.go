@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/core/command"
@@ -123,7 +124,7 @@ func Lost(dir *datadir.Dir, name string) error {
 func lost(dir *datadir.Dir, name, lastResort string) error {
 	return &Error{
 		fmt.Sprintf("%s has run in cluster %s, but its Raft log is gone from %s", name, dir.Marker().ClusterID, dir.LogDir()),
-		"mount its disk, move it back (never an older copy), or run keyval rejoin " + name + "; if no other member is left, " + lastResort,
+		"mount its disk, move it back (never an older copy), or run keyval rejoin " + shellword.Quote(name) + "; if no other member is left, " + lastResort,
 		[]error{ErrLost, guard.ErrDamaged},
 	}
 }
@@ -132,7 +133,7 @@ func lost(dir *datadir.Dir, name, lastResort string) error {
 func (c *contents) misplaced(part, format string, args ...any) error {
 	return &Error{
 		fmt.Sprintf(format, args...),
-		"mount the right disk, move this node's own " + part + " back (never an older copy), or run keyval rejoin " + c.name +
+		"mount the right disk, move this node's own " + part + " back (never an older copy), or run keyval rejoin " + shellword.Quote(c.name) +
 			"; if no other member is left, save what is readable with keyval log backup",
 		[]error{guard.ErrDamaged},
 	}
@@ -154,7 +155,7 @@ func (c *contents) checkStamp() error {
 	case c.owner.Log == s:
 		return &Error{
 			Problem: fmt.Sprintf("%s holds the Raft log of node %s, but its keyval.json is that of node %s", c.name, s.NodeID, m.NodeID),
-			remedy:  "restore this node's own keyval.json, or remove that file and run keyval rejoin " + c.name,
+			remedy:  "restore this node's own keyval.json, or remove that file and run keyval rejoin " + shellword.Quote(c.name),
 		}
 	}
 	return c.misplaced("log", "the Raft log in %s belongs to node %s, not %s", c.dir.LogDir(), s.NodeID, m.NodeID)
@@ -240,7 +241,7 @@ func (c *contents) checkHistory() error {
 	case c.owner.appliesTo(c.marker) && c.stamp == stamp{} && c.last > 0:
 		return &Error{
 			fmt.Sprintf("the Raft log in %s is not the one with which node %s last ran in this release", c.dir.LogDir(), c.marker.NodeID),
-			"if an earlier release has run the node with this log since, remove owner.json; otherwise mount the right disk, or run keyval rejoin " + c.name,
+			"if an earlier release has run the node with this log since, remove owner.json; otherwise mount the right disk, or run keyval rejoin " + shellword.Quote(c.name),
 			[]error{guard.ErrDamaged},
 		}
 	case c.owner.appliesTo(c.marker) && c.stamp != c.owner.Log:

@@ -77,7 +77,7 @@ func (x *Examination) CheckLocalMember(r *Report, dir string) {
 		return
 	}
 	r.add("state", ThisMachine, "%s holds the data of a node %s that is no longer a member", dir, own.NodeID)
-	r.last().Remedy = "to join again, run keyval rejoin " + dir + ", and start the node"
+	r.last().Remedy = "to join again, run keyval rejoin " + shellword.Quote(dir) + ", and start the node"
 	if d.IsSetAside() {
 		r.last().Remedy = "these files were set aside: to check the node, specify its data directory"
 	}
@@ -142,7 +142,7 @@ func (m Machine) judgeLog(r *Report, d *datadir.Dir) {
 		r.add("log-lost", ThisMachine, "%s", refused.Problem)
 		r.last().Remedy = refused.Remedy()
 	} else if errors.Is(err, guard.ErrDamaged) || errors.Is(err, fs.ErrNotExist) && d.Marker().Member {
-		r.add("log-lost", ThisMachine, "the log in %s is damaged: see keyval log verify %s", d.LogDir(), m.Dir)
+		r.add("log-lost", ThisMachine, "the log in %s is damaged: see keyval log verify %s", d.LogDir(), shellword.Quote(m.Dir))
 	}
 }
 
@@ -175,7 +175,7 @@ func (m Machine) checkLog(d *datadir.Dir) (err error) {
 // setAsideAdvice says whether the set-aside files can be deleted, which only the directory itself tells.
 func setAsideAdvice(d *datadir.Dir, dir string) string {
 	if d.Rejoining() {
-		return "keyval rejoin was interrupted, so the node's data is only partly there: delete nothing, and run keyval rejoin " + dir + " again"
+		return "keyval rejoin was interrupted, so the node's data is only partly there: delete nothing, and run keyval rejoin " + shellword.Quote(dir) + " again"
 	}
 	for _, folder := range d.SetAsideFolders() {
 		if aside, err := datadir.Inspect(folder); err == nil && aside.WasUsed() {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -21,7 +22,7 @@ func (s *Security) URL() string {
 // PrintLoginHints prints the next steps after founding a secured cluster.
 func (s *Security) PrintLoginHints(w io.Writer) {
 	if s.ca.founded {
-		_, _ = fmt.Fprintf(w, "log in as root: keyval login -token-file %s https://%s\n", s.ca.folder.RootToken(), s.cfg.HTTPAddr)
+		_, _ = fmt.Fprintf(w, "log in as root: keyval login -token-file %s https://%s\n", shellword.Quote(s.ca.folder.RootToken()), s.cfg.HTTPAddr)
 		_, _ = fmt.Fprintf(w, "let another node join: keyval token join > FILE, and there keyval -id NAME -join %s -join-token-file FILE DIR\n", s.cfg.HTTPAddr)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
@@ -69,7 +70,7 @@ func (s *steps) checkNeverSecured() error {
 	if p, _ := f.Progress(); cert == nil || p.Step < sent || f.Exists() {
 		return nil
 	}
-	return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: copy it from another member or from a client, or run keyval rejoin %s", f.CA(), s.id.Dir)
+	return fmt.Errorf("this node belongs to a secured cluster, but %s is missing: copy it from another member or from a client, or run keyval rejoin %s", f.CA(), shellword.Quote(s.id.Dir))
 }
 
 // usesCAKey is the key in the stable store that says whether the node uses the cluster's CA. Unlike

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -22,9 +23,28 @@ func Timeouts(d time.Duration) []string {
 func StartCluster(t testing.TB, nodes int, flags ...string) *fleet.Cluster {
 	t.Helper()
 	c, err := fleet.StartCluster(t.Context(), fleet.Options{
-		Program: Program(t), Nodes: nodes, Dir: Dir(t), Flags: slices.Concat(Timeouts(ElectionTimeout), flags),
+		Program: Program(t), Nodes: nodes, Dir: Dir(t), Flags: Override(slices.Concat(Timeouts(ElectionTimeout), flags)),
 	})
 	must(t, err)
 	t.Cleanup(func() { must(t, c.Close()) })
 	return c
+}
+
+// Override returns a node's flags without those that a later one repeats, which keyval would refuse.
+func Override(flags []string) (kept []string) {
+	name := func(word string) string {
+		name, _, _ := strings.Cut(word, "=")
+		return name
+	}
+	dropped := false // a flag's value goes with it
+	for i, word := range flags {
+		if strings.HasPrefix(word, "-") {
+			dropped = slices.ContainsFunc(flags[i+1:], func(later string) bool { return name(later) == name(word) })
+		}
+		if !dropped {
+			kept = append(kept, word)
+		}
+		dropped = dropped && word == name(word) && strings.HasPrefix(word, "-")
+	}
+	return kept
 }
