@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -38,28 +40,35 @@ func intercept(t *testing.T, node server.Config, handle func(http.ResponseWriter
 func TestImportWithConcurrentWriter(t *testing.T) {
 	node := serveInMemory(t)
 	for name, tt := range map[string]struct {
-		operations       int     // per transaction
+		operations       int // per transaction
+		flags            string
 		before           []int32 // the transactions that the other client precedes
 		other            string
 		says             string
 		conflict         bool
 		imported, undone string // the values, in the order of their keys
 	}{
-		"a written key":           {8, []int32{1}, "put p/a 1", "3 changed, 2 unchanged", false, "11110", "10000"},
-		"an unchanged key":        {8, []int32{1}, "put p/e 7", "5 changed", false, "11110", "00007"},
-		"a deletion":              {8, []int32{1}, "del p/e", "1 added", false, "11110", "0000"},
-		"another key":             {8, []int32{1}, "put p/x 7", "4 changed", false, "111107", "000007"},
-		"every attempt":           {8, []int32{1, 2, 3, 4, 5}, "put p/a 7", "nothing was stored", true, "70000", ""},
-		"no room for a condition": {4, []int32{1}, "put p/e 7", `changed "p/e" during`, true, "11117", "00007"},
-		"midway, a pending key":   {2, []int32{2}, "put p/c 7", "2 keys stored so far", true, "11700", "00000"},
-		"midway, a written key":   {2, []int32{2}, "put p/a 0", `changed "p/a" during`, true, "01110", "00000"},
-		"midway, a leased key":    {2, []int32{2}, "put -ttl 1h p/x 7", "before this import\nchanged", false, "11110", "00000"},
-		"midway, changed back":    {2, []int32{2}, `import -batch 1 <<< '{"key":"p/e","value":"7"} {"key":"p/e","value":"0"}'`, "4 changed", false, "11110", "00000"},
-		"midway, another key":     {2, []int32{2}, "put p/x 7", `also reverts "p/x", which`, false, "111107", "00000"},
+		"a written key":            {8, "", []int32{1}, "put p/a 1", "3 changed, 2 unchanged", false, "11110", "10000"},
+		"an unchanged key":         {8, "", []int32{1}, "put p/e 7", "5 changed", false, "11110", "00007"},
+		"a deletion":               {8, "", []int32{1}, "del p/e", "1 added", false, "11110", "0000"},
+		"another key":              {8, "", []int32{1}, "put p/x 7", "4 changed", false, "111107", "000007"},
+		"every attempt":            {8, "", []int32{1, 2, 3, 4, 5}, "put p/a 7", "nothing was stored", true, "70000", ""},
+		"no room for a condition":  {4, "", []int32{1}, "put p/e 7", `changed "p/e" during`, true, "11117", "00007"},
+		"nested, a written key":    {2, "", []int32{1}, "put p/a 1", "3 changed, 2 unchanged", false, "11110", "10000"},
+		"nested, an unchanged key": {3, "", []int32{1}, "put p/e 7", "5 changed", false, "11110", "00007"},
+		"nested, a deletion":       {3, "", []int32{1}, "del p/e", `changed "p/e" during`, true, "1111", "0000"},
+		"nested, a busy key":       {3, "", []int32{1, 2, 3, 4, 5}, "put p/bb 7", "4 changed", false, "117110", "007000"},
+		"pruning, a new key":       {8, "-prune", []int32{1}, "put p/x 7", "and deleted 1", false, "11110", "000007"},
+		"pruning, a full list":     {4, "-prune", []int32{1}, "put p/x 7", "and deleted 1", false, "11110", "000007"},
+		"midway, a pending key":    {2, "-batch 2", []int32{2}, "put p/c 7", "2 keys stored so far", true, "11700", "00000"},
+		"midway, a written key":    {2, "-batch 2", []int32{2}, "put p/a 0", `changed "p/a" during`, true, "01110", "00000"},
+		"midway, a leased key":     {2, "-batch 2", []int32{2}, "put -ttl 1h p/x 7", "before this import\nchanged", false, "11110", "00000"},
+		"midway, changed back":     {2, "-batch 2", []int32{2}, `import -batch 1 <<< '{"key":"p/e","value":"7"} {"key":"p/e","value":"0"}'`, "4 changed", false, "11110", "00000"},
+		"midway, another key":      {2, "-batch 2", []int32{2}, "put p/x 7", `also reverts "p/x", which`, false, "111107", "00000"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			replay(t, node, "del -prefix p/")
-			replay(t, node, "import <<< 'p: {a: 0, b: 0, c: 0, d: 0, e: 0}'")
+			replay(t, node, "import -format yaml <<< 'p: {a: 0, b: 0, c: 0, d: 0, e: 0}'")
 			replay(t, node, fmt.Sprint("settings max_operations=", tt.operations))
 			var transactions atomic.Int32
 			proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
@@ -75,7 +84,7 @@ func TestImportWithConcurrentWriter(t *testing.T) {
 				}
 			}
 
-			got := replay(t, node, "import -prefix p/ -endpoints "+proxy+` <<< '{"a":1,"b":1,"c":1,"d":1,"e":0}'`)
+			got := replay(t, node, "import -prefix p/ "+tt.flags+" -endpoints "+proxy+` <<< '{"a":1,"b":1,"c":1,"d":1,"e":0}'`)
 			if !strings.Contains(got, tt.says) || strings.Contains(got, "exit code 3") != tt.conflict {
 				t.Errorf("got %q, want %q and a conflict: %t", got, tt.says, tt.conflict)
 			}
@@ -215,7 +224,7 @@ func TestImportComparesKeysTogether(t *testing.T) {
 }
 
 func TestImportDryRunNeedsNoCluster(t *testing.T) {
-	got := replay(t, serveInMemory(t), "import -dry-run -endpoints "+freeAddr(t)+" <<< 'a=1'")
+	got := replay(t, serveInMemory(t), "import -dry-run -endpoints "+freeAddr(t)+" -format env <<< 'a=1'")
 	if !strings.HasSuffix(got, "would store 1 key\n") || !strings.Contains(got, "cannot tell") {
 		t.Errorf("got %q, want the preview, and a note that nothing was compared", got)
 	}
@@ -223,6 +232,7 @@ func TestImportDryRunNeedsNoCluster(t *testing.T) {
 
 func TestExportChecksExtension(t *testing.T) {
 	node, dir := serveInMemory(t), t.TempDir()
+	replay(t, node, "put a 1")
 	for _, tt := range []struct{ file, flags, want string }{
 		{"a.CSV", "", "use -format csv"},
 		{".env.local", "", "use -format env"},
@@ -238,4 +248,83 @@ func TestExportChecksExtension(t *testing.T) {
 			t.Errorf("%s %s: got %q, want %q", tt.file, tt.flags, got, tt.want)
 		}
 	}
+}
+
+func TestExportWithoutKeysKeepsTheFile(t *testing.T) {
+	node, file := serveInMemory(t), filepath.Join(t.TempDir(), "keys")
+	if err := os.WriteFile(file, []byte("good"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	replay(t, node, "put -ttl 1h leased/a 1")
+	for _, args := range []string{"missing/", "-format json leased/"} {
+		play(t, node, step{"export -file '" + file + "' " + args, `(?s)no keys to export.*exit code 3`})
+		if got, err := os.ReadFile(file); string(got) != "good" {
+			t.Errorf("%s: the file has %q, %v, want it unchanged", args, got, err)
+		}
+	}
+}
+
+// The export fails between two pages.
+func TestImportFailsAfterFailedExport(t *testing.T) {
+	node := serveInMemory(t)
+	proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.URL.Path != "/keys" || r.URL.Query().Has("count_only"):
+			return false
+		case r.URL.Query().Has("cursor"):
+			http.Error(w, forbidden, http.StatusForbidden)
+		default:
+			w.Header().Set(api.HeaderNode, node.ID)
+			_, _ = fmt.Fprint(w, `{"revision":1,"items":[{"key":"a","value":"1"}],"cursor":"next"}`)
+		}
+		return true
+	})
+	for _, format := range interchange.Writable() {
+		file := filepath.Join(t.TempDir(), "output")
+		export := invoke(nil, "export", "-endpoints", proxy, "-format", string(format))
+		if err := os.WriteFile(file, []byte(export.stdout), 0o600); err != nil || export.code == 0 {
+			t.Fatalf("%s: got %+v, %v, want the export to fail", format, export, err)
+		}
+		play(t, node, step{fmt.Sprintf("import -format %s '%s'", format, file), `export that wrote it failed.*nothing was stored\nexit code 2`})
+	}
+}
+
+// settingsFile returns the standard input for an import of n settings.
+func settingsFile(n int, value string) string {
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, "s%04d=%s\n", i, value)
+	}
+	return " -format env <<< '" + b.String() + "'"
+}
+
+func TestLargeImportIsOneRevision(t *testing.T) {
+	const most = 1144
+	play(t, serveInMemory(t),
+		step{"import -prefix p/" + settingsFile(most, "old"), `1144 added.*, revision 1;`},
+		step{"import -prefix p/ -prune" + settingsFile(most+1, "new"), `nothing was stored, because -prune needs a single transaction.*max_operations=1145\nexit code 1`},
+		step{"import -prefix p/ -prune -batch 100" + settingsFile(200, "new"), `nothing was stored.*because of -batch\nexit code 1`},
+		step{"import -prefix p/ -prune" + settingsFile(200, "new"), `200 changed, 0 unchanged\) and deleted 944, revision 2; .*\n  keyval revert -prefix p/ -to r1 -expect 2`},
+		step{"list -count p/", `^200\n`},
+		step{"revert -prefix p/ -to r1 -expect 2", `1144 written`},
+		step{"import -prefix p/" + settingsFile(most+1, "new"), `(?s)not atomic.*revisions 4 to 12`})
+}
+
+// Other clients' keys lie between the file's, and change all the time.
+func TestLargeImportIgnoresOtherKeys(t *testing.T) {
+	node := serveInMemory(t)
+	var interfere atomic.Pointer[string]
+	proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+		if line := interfere.Load(); r.URL.Path == "/txn" {
+			replay(t, node, *line)
+		}
+		return false
+	})
+	playAll(t, node, "settings max_operations=3", "put p/s0001x 1")
+	interfere.Store(new("put p/s0001x 2"))
+	play(t, node, step{"import -prefix p/ -endpoints " + proxy + settingsFile(5, "1"), `5 added.*, revision \d+;`})
+	interfere.Store(new("put p/s0004 2"))
+	play(t, node, step{"import -prefix p/ -endpoints " + proxy + settingsFile(5, "3"), `keeps changing.*\nexit code 3`})
+	playAll(t, node, "put p/s0000x 1", "put p/s0002x 1") // more ranges than conditions
+	play(t, node, step{"import -prefix p/ -endpoints " + proxy + settingsFile(5, "3"), `keeps changing.*\nexit code 3`})
 }

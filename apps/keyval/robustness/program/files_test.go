@@ -55,7 +55,7 @@ func TestExportImportRoundTrip(t *testing.T) {
 		c.keyval("import", file)
 		c.keyval("export", "-format", format, "-file", file)
 		c.keyval("del", "-all")
-		c.keyval("import", file)
+		c.keyval("import", "-format", format, file)
 		if got, err := c.nodes[0].keys(); err != nil || !maps.Equal(got, want) {
 			t.Errorf("%s: got %q, %v, want %q", format, got, err, want)
 		}
@@ -114,8 +114,8 @@ func TestImportRejectsInvalidFiles(t *testing.T) {
 			if code := p.Code(t); code != 2 || !strings.Contains(p.Stderr.String(), tt.want) {
 				t.Errorf("it exited with %d, want 2 and %q: %s", code, tt.want, p.Stderr.String())
 			}
-			if got := c.keyval("export"); got != "" {
-				t.Errorf("%d keys were stored", strings.Count(got, "\n"))
+			if got := c.keyval("list", "-count"); got != "0\n" {
+				t.Errorf("got %q keys, want none", got)
 			}
 		})
 	}

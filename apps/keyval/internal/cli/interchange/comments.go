@@ -2,10 +2,10 @@ package interchange
 
 import "bytes"
 
-// withoutComments returns in without the comments of JSON as .NET and many editors write it, or
-// those of HCL. The lines keep their numbers. In JSON, trailing commas become spaces.
-func withoutComments(in *input, hcl bool) *input {
-	return newSampledInput(&commentFilter{from: in, hcl: hcl, comma: -1})
+// withoutComments returns in without the comments of JSON as .NET and many editors write it.
+// The lines keep their numbers, and trailing commas become spaces.
+func withoutComments(in *input) *input {
+	return newSampledInput(&commentFilter{from: in, comma: -1})
 }
 
 type filterState int
@@ -22,7 +22,6 @@ const (
 
 type commentFilter struct {
 	from  *input
-	hcl   bool
 	state filterState
 	last  byte   // the last byte of code other than white space
 	line  int    // on which the last block comment began
@@ -95,12 +94,8 @@ func (f *commentFilter) convert(c byte) {
 		}
 	case inCode:
 		switch {
-		case c == '/' && f.hcl && (f.last == ':' || f.last == '/'): // an unquoted URL
-			f.code(c)
 		case c == '/':
 			f.state = afterSlash
-		case c == '#' && f.hcl:
-			f.state = inLineComment
 		case c == ' ' || c == '\t' || endsLine:
 			f.text = append(f.text, c)
 		default:
@@ -135,7 +130,7 @@ func (f *commentFilter) code(c byte) {
 	if f.comma >= 0 && (c == ']' || c == '}') {
 		f.text[f.comma] = ' '
 	}
-	if f.comma = -1; c == ',' && !f.hcl && bytes.IndexByte([]byte("[{,:"), f.last) < 0 {
+	if f.comma = -1; c == ',' && bytes.IndexByte([]byte("[{,:"), f.last) < 0 {
 		f.comma = len(f.text)
 	}
 	if f.state, f.last, f.text = inCode, c, append(f.text, c); c == '"' {

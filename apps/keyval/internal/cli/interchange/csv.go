@@ -1,9 +1,7 @@
 package interchange
 
 import (
-	"cmp"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -34,189 +32,19 @@ func (t *table) String() string {
 	if t.header {
 		header = "with a header"
 	}
-	name := "CSV"
+	return t.kind() + ", " + header
+}
+
+// kind describes the format and the separator.
+func (t *table) kind() string {
+	return strings.ToUpper(string(t.format())) + " with " + separatorWords[t.separator]
+}
+
+func (t *table) format() Format {
 	if t.separator == '\t' {
-		name = "TSV"
+		return FormatTSV
 	}
-	return fmt.Sprintf("%s with %s, %s", name, separatorWords[t.separator], header)
-}
-
-// maxHeaderRow is how many rows are searched for the header.
-const maxHeaderRow = 20
-
-// layout determines the columns from the first rows. If it is unclear whether the first row is a
-// header, question describes the ambiguity.
-func (t *table) layout(rows [][]cell, known hints) (question string, err error) {
-	t.encoding, t.trim = -1, known.trim
-	if known.header != no {
-		for i, row := range rows[:min(len(rows), maxHeaderRow)] {
-			if t.isHeader(row) {
-				t.takeHeader(row, i)
-				return "", nil
-			}
-			if !isTitle(row) {
-				break
-			}
-		}
-	}
-	first := slices.IndexFunc(rows, func(row []cell) bool { return !isEmpty(row) && !t.isSeparatorHint(row) && !isComment(row) })
-	if first < 0 {
-		return "", fmt.Errorf("there are no rows")
-	}
-	widest := 0
-	for _, row := range rows[first:] {
-		if !isEmpty(row) {
-			widest = max(widest, filled(row))
-			if len(row) < 2 {
-				return "", fmt.Errorf("there are rows without a second column")
-			}
-		}
-	}
-	if widest > 2 {
-		return "", columnsError{widest, len(rows) == first+1 && widest%2 == 0}
-	}
-	t.first, t.key, t.value, t.width = first, 0, 1, 2
-	if known.header == yes {
-		t.takeHeader(rows[first], first)
-		if t.key, t.value = 0, 1; endsIn(rows[first][0], valueTitles) && !endsIn(rows[first][1], valueTitles) {
-			return "", errValuesFirst
-		}
-		return "", nil
-	}
-	if known.header == unknown && looksLikeHeader(rows[first], rows[first+1:]) {
-		question = fmt.Sprintf("the first row, %s and %s, may be a header", shortened(rows[first][0].text), shortened(rows[first][1].text))
-	}
-	return question, nil
-}
-
-var errValuesFirst = errors.New(`the first column seems to hold values, so the keys may be in the second: name the columns "key" and "value"`)
-
-// columnsError reports a table with more than two columns and no header that identifies the key and
-// the value.
-type columnsError struct {
-	columns int
-	pairs   bool // a single row, possibly Redis's alternating names and values
-}
-
-func (e columnsError) Error() string {
-	text := fmt.Sprintf(`there are %d columns, and no header names two of them "key" and "value"`, e.columns)
-	if e.pairs {
-		text += "; if they are from Redis, they have lost their quotes: import the output of " + redisCommand + " unmodified"
-	}
-	return text
-}
-
-// isHeader reports whether a row names a key column and a value column.
-func (t *table) isHeader(row []cell) bool {
-	return column(row, "key", "name") >= 0 && column(row, "value") >= 0
-}
-
-func (t *table) takeHeader(row []cell, at int) {
-	t.header, t.first, t.names, t.width = true, at+1, row, len(row)
-	t.key, t.value, t.encoding = column(row, "key", "name"), column(row, "value"), column(row, "encoding")
-	for _, c := range row {
-		if c.padded && !c.quoted && t.trim == unknown && strings.TrimSpace(c.text) != "" {
-			t.trim = yes // the author puts spaces after separators
-		}
-	}
-}
-
-// column returns the index of the first of names that the header has, or -1.
-func column(row []cell, names ...string) int {
-	for _, name := range names {
-		if i := slices.IndexFunc(row, func(c cell) bool { return strings.EqualFold(strings.TrimSpace(c.text), name) }); i >= 0 {
-			return i
-		}
-	}
-	return -1
-}
-
-// isTitle reports whether a row above the header is a title or a comment rather than data.
-func isTitle(row []cell) bool {
-	return filled(row) <= 1 || strings.HasPrefix(row[0].text, "#")
-}
-
-// isSeparatorHint reports whether a row is the sep=; line that Excel puts above a table.
-func (t *table) isSeparatorHint(row []cell) bool {
-	return filled(row) == 1 && (row[0].text == "sep=" && len(row) == 2 || row[0].quoted && row[0].text == "sep="+string(t.separator))
-}
-
-// isComment reports whether a row at the top is a comment, with no value.
-func isComment(row []cell) bool { return filled(row) == 1 && strings.HasPrefix(row[0].text, "#") }
-
-func isEmpty(row []cell) bool { return filled(row) == 0 }
-
-// filled returns the number of cells up to the last non-empty one.
-func filled(row []cell) int {
-	n := len(row)
-	for n > 0 && !row[n-1].quoted && strings.TrimSpace(row[n-1].text) == "" {
-		n--
-	}
-	return n
-}
-
-// titles lists common column names.
-var titles = strings.Fields(`key name id path property setting parameter option variable field attribute user username
-	login host hostname code label item word term title type role group email mail phone city country address url uri ip port
-	val content contents data text description comment status state date time number count amount price quantity token password`)
-
-// valueTitles lists names of a value column, in several languages. Whatever is next to one may be a title too.
-var valueTitles = strings.Fields(`value values wert werte valeur valeurs valor valore waarde värde verdi værdi arvo wartość hodnota
-	érték değer valoare значение значення τιμή 值 値 값`)
-
-// isValueTitle reports whether a cell is such a name, or ends in one, as config_value does.
-func isValueTitle(c cell) bool {
-	text := strings.ToLower(strings.TrimSpace(c.text))
-	return slices.Contains(valueTitles, text) || strings.HasSuffix(text, "_value")
-}
-
-// endsIn reports whether the last word of a cell, such as config-key, configKey or Default Value, is one of words.
-func endsIn(c cell, words []string) bool {
-	text := strings.ToLower(camelHump.ReplaceAllString(strings.TrimSpace(c.text), "$1 $2"))
-	return slices.Contains(words, text[strings.LastIndexAny(text, " _-.")+1:])
-}
-
-var camelHump = regexp.MustCompile(`(\p{Ll})(\p{Lu})`)
-
-// capitalized matches a word such as Setting.
-var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
-
-// looksLikeHeader reports whether a row may be a header, because of its words or because it looks
-// different from all later rows.
-func looksLikeHeader(row []cell, others [][]cell) bool {
-	others = slices.DeleteFunc(slices.Clone(others), func(r []cell) bool { return isEmpty(r) || len(r) < 2 })
-	isWord := func(c cell) bool { return slices.Contains(titles, strings.ToLower(strings.TrimSpace(c.text))) }
-	namesBoth := func(key, value cell) bool { return endsIn(key, titles) && endsIn(value, valueTitles) }
-	if isWord(row[0]) && isWord(row[1]) || namesBoth(row[0], row[1]) || namesBoth(row[1], row[0]) {
-		return true
-	}
-	namesValues := func(r []cell) bool { return isValueTitle(r[1]) }
-	if namesValues(row) && !slices.ContainsFunc(others, namesValues) {
-		return true
-	}
-	if capitalized.MatchString(row[0].text) && capitalized.MatchString(row[1].text) && len(others) > 0 &&
-		all(others, func(r []cell) bool { return !capitalized.MatchString(r[0].text) }) {
-		return true
-	}
-	if filled(row) == 1 && len(others) > 0 && all(others, func(r []cell) bool { return filled(r) > 1 }) {
-		return true // a title, perhaps
-	}
-	if len(others) < 2 {
-		return false
-	}
-	for _, mark := range []string{"0123456789", "/", ".", ":", "-", "_", "@"} {
-		if !strings.ContainsAny(row[0].text, mark) && all(others, func(r []cell) bool { return strings.ContainsAny(r[0].text, mark) }) {
-			return true
-		}
-	}
-	return !number.MatchString(row[1].text) && all(others, func(r []cell) bool { return number.MatchString(r[1].text) })
-}
-
-// number matches a number or a date.
-var number = regexp.MustCompile(`^ *[-+]?[0-9][-0-9.,:/ ]*$`)
-
-func all(rows [][]cell, is func([]cell) bool) bool {
-	return !slices.ContainsFunc(rows, func(r []cell) bool { return !is(r) })
+	return FormatCSV
 }
 
 // read calls item for each data row.
@@ -285,8 +113,7 @@ func (t *table) text(c cell) (string, error) {
 	case t.trim == yes || trimmed == "":
 		return trimmed, nil
 	default:
-		name := cmp.Or(map[byte]string{'\t': "tsv"}[t.separator], "csv")
-		return "", fmt.Errorf("the spaces around %s may or may not be part of it: use -format %s:trim or %s:keep-spaces, or put it in quotes", shortened(trimmed), name, name)
+		return "", fmt.Errorf("the spaces around %s may or may not be part of it: use -format %s:trim or %[2]s:keep-spaces, or put it in quotes", shortened(trimmed), t.format())
 	}
 }
 

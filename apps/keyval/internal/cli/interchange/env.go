@@ -56,9 +56,6 @@ func (r *envReader) read(item func(Item, int) error) error {
 		if words := strings.Fields(name); len(words) == 2 && words[0] == "export" {
 			name, r.exported = words[1], true
 		}
-		if last != '=' && section.MatchString(name+"\n") {
-			return unsupportedSection(r.line)
-		}
 		if last != '=' || !envName.MatchString(name) {
 			return refusef(r.line, "expected NAME=VALUE, not %s", shortened(name))
 		}
@@ -212,7 +209,7 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 	case strings.HasPrefix(text, "`"):
 		return "", refusef(r.line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
 	case spaced && hclComment.MatchString(text):
-		r.warn("kept // or /* in a value: if it begins a comment, import the file under a name that ends in .tfvars")
+		return "", refusef(r.line, "// or /* may begin a comment, which .env files do not have: remove the comment, or put the value in single quotes")
 	case strings.Contains(text, `\`):
 		r.warn(`kept the backslashes of a value, which a shell or Java reads as escapes: put it in single quotes, or use -format properties for a Java file`)
 	case envUnlikeShell.MatchString(text), r.exported && (strings.ContainsAny(text, " \t'\"`$&|<>") || strings.HasPrefix(text, "~")):

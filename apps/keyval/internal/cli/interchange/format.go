@@ -12,7 +12,7 @@ type Format string
 
 // The formats.
 const (
-	FormatAuto   Format = "auto"   // detected when reading
+	FormatAuto   Format = "auto"   // when reading: what the file's name says, or else any kind of JSON
 	FormatKeyval Format = "keyval" // JSON objects with "key" and "value": keyval's lines, an array, or answers of GET /keys
 	FormatJSON   Format = "json"   // a JSON object of keys and values
 	FormatYAML   Format = "yaml"   // a YAML mapping of keys and values
@@ -23,7 +23,7 @@ const (
 	FormatConsul Format = "consul" // consul kv export
 	FormatRedis  Format = "redis"  // redis-cli --csv HGETALL
 
-	// FormatProperties is the format of java.util.Properties. It is detected only by the file's extension.
+	// FormatProperties is the format of java.util.Properties.
 	FormatProperties Format = "properties"
 
 	formatUnquoted = FormatEnv + ":unquoted"

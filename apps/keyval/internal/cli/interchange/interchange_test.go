@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -39,6 +38,9 @@ func TestSamples(t *testing.T) {
 	for _, file := range files {
 		t.Run(strings.TrimPrefix(filepath.ToSlash(file), "testdata/"), func(t *testing.T) {
 			o := Options{Name: file}
+			if strings.Contains(file, ".redis.") {
+				o.Format = FormatRedis
+			}
 			if form, _, _ := strings.Cut(filepath.Base(file), "."); form == "cp1252" || form == "latin1" || form == "utf16le-nobom" {
 				if plain := readFile(t, file); !isASCII(plain) || form == "utf16le-nobom" {
 					if _, _, err := read(plain, o); err == nil || !strings.Contains(err.Error(), "-encoding") {
@@ -95,14 +97,13 @@ func TestForms(t *testing.T) {
 		want   string
 		is     string
 	}{
-		"empty":                       {" \n", "", "", "an empty file"},
 		"pretty-printed, one by one":  {"{\n \"key\": \"a\",\n \"value\": \"1\"\n}\n{\"key\":\"b\",\"value\":\"2\"}", "", "a=1|b=2|", "JSON objects with a key and a value"},
 		"a key in several lines":      {`{"key":"a","value":"1"} {"key":"a","value":"2"}`, "", "a=1|a=2|", ""},
 		"a listing with texts":        {`{"revision":"7","items":[{"key":"a","value":"1"}]}`, "", "a=1|", ""},
 		"a listing with null":         {`{"revision":null,"items":[{"key":"a","value":"1"}]}`, "", "a=1|", ""},
 		"an object with a revision":   {`{"revision":"7","item":"1"}`, "", "revision=7|item=1|", ""},
-		"semicolons in a value":       {"a,x;y;z\n", "", "a=x;y;z|", "CSV with commas, without a header"},
-		"commas in a value":           {"a;1,5,6\n", "", "a=1,5,6|", "CSV with semicolons, without a header"},
+		"semicolons in a value":       {"a,x;y;z\n", FormatCSV, "a=x;y;z|", "CSV with commas, without a header"},
+		"commas in a value":           {"a;1,5,6\n", FormatCSV, "a=1,5,6|", "CSV with semicolons, without a header"},
 		"binary line":                 {`{"key":"/w==","value":"AA==","encoding":"base64"}`, "", "\xff=\x00|", ""},
 		"lease":                       {`{"key":"a","value":"1","lease":"7"}`, "", "a=1 (leased)|", ""},
 		"numbers as text":             {`{"key":"a","value":"1","create_revision":"1","version":"1","lease":""}`, "", "a=1|", ""},
@@ -117,40 +118,43 @@ func TestForms(t *testing.T) {
 		"an array with base64":        {`[{"key":"a","value":"MQ=="}]`, FormatKeyval, "a=MQ==|", ""},
 		"an array of words":           {`[{"key":"a","value":"data"},{"key":"b","value":"true"}]`, "", "a=data|b=true|", ""},
 		"lines with base64":           {`{"key":"a","value":"MQ=="}`, "", "a=MQ==|", ""},
-		"a backslash at the end":      {"A='C:\\data\\'\nB='1'\n", "", "A=C:\\data\\|B=1|", ""},
-		"a table with errors":         {"ERROR,\"no\"\nWARNING,\"yes\"\n", "", "ERROR=no|WARNING=yes|", ""},
+		"a backslash at the end":      {"A='C:\\data\\'\nB='1'\n", FormatEnv, "A=C:\\data\\|B=1|", ""},
+		"a table with errors":         {"ERROR,\"no\"\nWARNING,\"yes\"\n", FormatCSV, "ERROR=no|WARNING=yes|", ""},
 		"etcd's gateway":              {`{"header":{"revision":"4"},"kvs":[{"key":"YQ==","create_revision":"2","value":"MQ=="}],"count":"1"}`, "", "a=1|", "an etcd export"},
 		"lines taken out of etcd":     {`{"key":"dXNlci9hbm4=","create_revision":2,"mod_revision":2,"version":1,"value":"YWRtaW4="}`, "", "user/ann=admin|", "an etcd export"},
 		"lines without their lease":   {`{"key":"user/ann","create_revision":2,"mod_revision":2,"version":1,"value":"admin"}`, "", "user/ann=admin|", ""},
 		"Consul's HTTP API":           {`[{"LockIndex":0,"Key":"a","Flags":0,"Value":"MQ==","CreateIndex":1,"ModifyIndex":2},{"LockIndex":1,"Key":"b","Flags":0,"Value":null,"Session":"x"}]`, "", "a=1|b= (leased)|", "a Consul export"},
-		"columns in another order":    {"value,remark,KEY\n1,,a\n", "", "a=1|", "CSV with commas, with a header"},
-		"titles above the header":     {"Report,\n,\n# of today\nkey,value\na,1\n", "", "a=1|", ""},
-		"PowerShell's Export-Csv":     {"#TYPE System.Collections.DictionaryEntry\r\n\"Name\",\"Value\"\r\n\"a\",\"1\"\r\n", "", "a=1|", ""},
-		"spaces behind separators":    {"key, value\na, 1\nb, \" 2\"\n", "", "a=1|b= 2|", ""},
+		"columns in another order":    {"value,remark,KEY\n1,,a\n", FormatCSV, "a=1|", "CSV with commas, with a header"},
+		"titles above the header":     {"Report,\n,\n# of today\nkey,value\na,1\n", FormatCSV, "a=1|", ""},
+		"PowerShell's Export-Csv":     {"#TYPE System.Collections.DictionaryEntry\r\n\"Name\",\"Value\"\r\n\"a\",\"1\"\r\n", FormatCSV, "a=1|", ""},
+		"spaces behind separators":    {"key, value\na, 1\nb, \" 2\"\n", FormatCSV, "a=1|b= 2|", ""},
 		"spaces to keep":              {"a, 1 \n", "csv:keep-spaces", "a= 1 |", ""},
 		"spaces to trim":              {"a, 1 \n", "csv:trim", "a=1|", ""},
 		"apostrophes and a comment":   {"A=it's fine # don't change\n", FormatEnv, "A=it's fine|", ""},
-		"a key that ends in value":    {"max_value,100\nmin_value,1\n", "", "max_value=100|min_value=1|", ""},
-		"empty rows and columns":      {"key,value,\na,1,\n,,\n\nb,2\n", "", "a=1|b=2|", ""},
-		"line ends in a value":        {"key,value\na,\"1\r\n2\n\r3\"\n", "", "a=1\r\n2\n\r3|", ""},
-		"quotes within a value":       {"a,5\" disk\n", "", "a=5\" disk|", ""},
-		"binary row":                  {"key,value,encoding\n/w==,AA==,base64\nb,2,\n", "", "\xff=\x00|b=2|", ""},
+		"a key that ends in value":    {"max_value,100\nmin_value,1\n", FormatCSV, "max_value=100|min_value=1|", ""},
+		"empty rows and columns":      {"key,value,\na,1,\n,,\n\nb,2\n", FormatCSV, "a=1|b=2|", ""},
+		"line ends in a value":        {"key,value\na,\"1\r\n2\n\r3\"\n", FormatCSV, "a=1\r\n2\n\r3|", ""},
+		"quotes within a value":       {"a,5\" disk\n", FormatCSV, "a=5\" disk|", ""},
+		"binary row":                  {"key,value,encoding\n/w==,AA==,base64\nb,2,\n", FormatCSV, "\xff=\x00|b=2|", ""},
 		"a header of other words":     {"user,role\nann,admin\n", "csv:header", "ann=admin|", ""},
 		"no header of other words":    {"user,role\nann,admin\n", "csv:no-header", "user=role|ann=admin|", ""},
-		"text with digits":            {"a,x\nb,1 y\nc,2 z\n", "", "a=x|b=1 y|c=2 z|", ""},
-		"a key key":                   {"key,value\n\"key\",\"value\"\n", "", "key=value|", ""},
-		"Excel without a header":      {"sep=;\r\na;1,5\r\n", "", "a=1,5|", "CSV with semicolons, without a header"},
-		"TSV without a header":        {"a\t1\nb\t2", "", "a=1|b=2|", "TSV with tabs, without a header"},
-		"a variable in two lines":     {"A=\"1\n2\" # x\nB='$x'\nC=a=b;c#d # e\n", "", "A=1\n2|B=$x|C=a=b;c#d|", ".env, NAME=VALUE"},
-		"escapes in a variable":       {`A="1\n\"2\" \$x"`, "", "A=1\n\"2\" $x|", ""},
-		"a hash in a variable":        {"A=#ff0000\nB=#x # y\nC= #z\nD=\nE = # none\n", "", "A=#ff0000|B=#x|C=|D=|E=|", ""},
-		"several exports":             {"export A=1 B='2 3' C= D=4\nexport E=\"5\"; export F=6;export G=7; # x\nH=8 I=9", "", "A=1|B=2 3|C=|D=4|E=5|F=6|G=7|H=8 I=9|", ""},
+		"a title to skip":             {"Users,\nann,admin\n", "csv:header", "ann=admin|", ""},
+		"a header to store":           {"a,1\nkey,value\n", "csv:no-header", "a=1|key=value|", ""},
+		"commas and tabs":             {"a\t1,2\n", FormatCSV, "a\t1=2|", ""},
+		"text with digits":            {"a,x\nb,1 y\nc,2 z\n", FormatCSV, "a=x|b=1 y|c=2 z|", ""},
+		"a key key":                   {"key,value\n\"key\",\"value\"\n", FormatCSV, "key=value|", ""},
+		"Excel without a header":      {"sep=;\r\na;1,5\r\n", FormatCSV, "a=1,5|", "CSV with semicolons, without a header"},
+		"TSV without a header":        {"a\t1\nb\t2", FormatCSV, "a=1|b=2|", "TSV with tabs, without a header"},
+		"a variable in two lines":     {"A=\"1\n2\" # x\nB='$x'\nC=a=b;c#d # e\n", FormatEnv, "A=1\n2|B=$x|C=a=b;c#d|", ".env, NAME=VALUE"},
+		"escapes in a variable":       {`A="1\n\"2\" \$x"`, FormatEnv, "A=1\n\"2\" $x|", ""},
+		"a hash in a variable":        {"A=#ff0000\nB=#x # y\nC= #z\nD=\nE = # none\n", FormatEnv, "A=#ff0000|B=#x|C=|D=|E=|", ""},
+		"several exports":             {"export A=1 B='2 3' C= D=4\nexport E=\"5\"; export F=6;export G=7; # x\nH=8 I=9", FormatEnv, "A=1|B=2 3|C=|D=4|E=5|F=6|G=7|H=8 I=9|", ""},
 		"a connection string":         {"export A=Server=db;Port=1;\r\nB=2\r\n", FormatEnv, "A=Server=db;Port=1;|B=2|", ""},
 		"literal variables":           {"A=\"${B}\"\nC=$D\n", "env:literal", "A=${B}|C=$D|", ""},
 		"properties":                  {"! a\n# b\\\nc=Z\\u00fcrich \\ud83d\\ude00\nd : C:\\\\x\\ty\ne\\ f 1,\\\r\n  2\ng=\"${h}\" #i \nj\nk=\\", FormatProperties, "c=Zürich 😀|d=C:\\x\ty|e f=1,2|g=\"${h}\" #i |j=|k=|", "Java properties"},
-		"Redis with a trailing space": {"\"a\",\"1\",\"b\",\"2\" \n", "", "a=1|b=2|", ""},
-		"capitalized data":            {"Paris,France\nRome,Italy\n", "", "Paris=France|Rome=Italy|", ""},
-		"Redis with numbers":          {"\"a\",1.5,\"b\",\"\\x00\\\\\"\n", "", "a=1.5|b=\x00\\|", ""},
+		"Redis with a trailing space": {"\"a\",\"1\",\"b\",\"2\" \n", FormatRedis, "a=1|b=2|", ""},
+		"capitalized data":            {"Paris,France\nRome,Italy\n", FormatCSV, "Paris=France|Rome=Italy|", ""},
+		"Redis with numbers":          {"\"a\",1.5,\"b\",\"\\x00\\\\\"\n", FormatRedis, "a=1.5|b=\x00\\|", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, r, err := read([]byte(tt.file), Options{Format: tt.format})
@@ -171,80 +175,91 @@ func TestRejectsInvalidInput(t *testing.T) {
 		line   int
 		says   string
 	}{
-		"invalid UTF-8":           {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"caf\xe9\",\"value\":\"1\"}\n", "", 2, "-encoding"},
-		"half a surrogate pair":   {"{\"key\":\"a\",\n\"value\":\"\\ud83d\"}", "", 2, "surrogate"},
-		"a field twice":           {"{\"key\":\"a\",\"value\":\"1\",\n\"value\":\"2\"}", "", 2, "duplicate field"},
-		"an unknown field":        {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"1\",\n\"ttl\":\"2\"}", "", 3, `unknown field "ttl"`},
-		"fields of another tool":  {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"MQ==\",\"flags\":0}", "", 2, `unknown field "flags"`},
-		"a key twice":             {"{\"a\":\"1\",\n\"a\":\"2\"}", "", 2, "duplicate key"},
-		"no value":                {`{"key":"a"}`, "", 1, `missing "value"`},
-		"no key":                  {`{"value":"a"}`, "", 1, `missing "key"`},
-		"key or key":              {"{\"a\":\"1\",\"key\":\"b\",\n\"value\":\"2\"}", "", 2, "-format json or -format keyval"},
-		"key and others":          {`{"key":"a","port":"1"}`, "", 1, "-format json"},
-		"base64 or not":           {`{"key":"user","mod_revision":2,"value":"data"}`, "", 1, "-format keyval or -format etcd"},
-		"etcd's keys alone":       {`{"header":{"revision":5},"kvs":[{"key":"YQ=="},{"key":"Yg=="}],"count":2}`, "", 1, "--keys-only"},
-		"Consul or not":           {`[{"key":"a","value":"ZGIuZXhhbXBsZQ=="}]`, "", 1, "-format keyval or -format consul"},
-		"an escaped quote":        {"A=1\nB='a\\'#b'\n", "", 2, "double quotes"},
-		"an error of Redis":       {"ERROR,\"NOAUTH Authentication required.\"\n", "", 1, "a Redis error"},
-		"no base64":               {`{"kvs":[{"key":"?"}]}`, "", 1, "not valid base64"},
-		"an array of texts":       {`["a","b"]`, "", 1, "an object was expected"},
-		"cut short":               {"[{\"key\":\"a\",\"value\":\"1\"}\n", "", 2, "closing bracket"},
-		"commas between lines":    {"{\"a\":\"1\"},\n{\"b\":\"2\"}", "", 1, "comma between two objects"},
-		"a NUL":                   {"{\"a\":\"1\"}\x00{\"b\":\"2\"}", "", 1, "NUL"},
-		"a fence":                 {"```json\n{}\n```", "", 1, "```"},
-		"three columns":           {"a,b,c\nd,e,f\n", "", 0, "3 columns"},
-		"an unquoted comma":       {"key,value\na,Hello, all\n", "", 2, "in quotes"},
-		"no value in a row":       {"key,value\na\n", "", 2, "too few cells"},
-		"perhaps a header":        {"user,role\nann,admin\n", "", 0, "csv:no-header"},
-		"perhaps a header, too":   {"who,what\nuser/ann,admin\nuser/bob,guest\n", "", 0, "csv:no-header"},
-		"perhaps a header, again": {"who,age\nann,30\nbob,40\n", "", 0, "csv:no-header"},
-		"a header of settings":    {"Setting,Value\nhost,db\n", "", 0, "csv:header"},
-		"an SQL header":           {"config_key,config_value\nhost,db\n", "", 0, "csv:header"},
-		"quotes around a comment": {"A={\"a\": \"b #c\"}\n", FormatEnv, 1, "single quotes"},
-		"a comment in 'quotes'":   {"A=say 'b #c'\n", FormatEnv, 1, "double quotes"},
-		"a header in camel case":  {"configKey,configValue\nhost,db\n", "", 0, "csv:header"},
-		"a header with dots":      {"config.key,config.value\nhost,db\n", "", 0, "csv:header"},
-		"a quote inside a word":   {"A=x'b #c'\n", FormatEnv, 1, "double quotes"},
-		"a header with dashes":    {"config-key,config-value\nhost,db\n", "", 0, "csv:header"},
-		"a reversed SQL header":   {"config_value,config_key\ndb,host\n", "", 0, "csv:header"},
-		"default values first":    {"Default Value,Parameter\n1,a\n", "csv:header", 0, "may be in the second"},
-		"values first":            {"Wert;Schlüssel\n1;a\n", "csv:header", 0, "may be in the second"},
-		"a German header":         {"Schlüssel;Wert\nhost;db\n", "", 0, "csv:header"},
-		"a French header":         {"Clé;Valeur\nHost;db\n", "", 0, "csv:header"},
-		"a capitalized header":    {"Einstellung;Inhalt\nhost;db\n", "", 0, "csv:header"},
-		"a comment or a color":    {"A=1\r\nB=\r\nC = #ff0000\r\n", "", 3, "single quotes"},
-		"a short escape":          {"a=1\nb=C:\\users\n", FormatProperties, 2, "hexadecimal"},
-		"half a pair of escapes":  {"a=\\ud83d!", FormatProperties, 1, "surrogate"},
-		"perhaps a title":         {"Users,\n,\nann,admin\nbob,guest\n", "", 0, "csv:no-header"},
-		"spaces of whom":          {"a,1\nb, 2\n", "", 2, "csv:trim or csv:keep-spaces"},
-		"an open quote":           {"key,value\na,1\nb,\"2\n3\n", "", 3, "unterminated quote"},
-		"after a quote":           {"key,value\na,\"1\"2\n", "", 2, "closing quote"},
-		"two tables":              {"key,value\na,1\nkey,value\nb,2\n", "", 3, "repeated header"},
-		"two tables with marks":   {"a,1\n\ufeffb,2\n", "", 2, "byte-order mark"},
-		"which separator":         {"a,b;c\n", "", 0, "-format csv:comma or -format csv:semicolon"},
-		"a table or variables":    {"A=1,2\n", "", 0, "-format csv:comma or -format env"},
-		"a variable that expands": {"A=1\nB=$HOME/x\n", "", 2, "single quotes"},
-		"an escape of some":       {"A=1\nB=\"C:\\temp\"\n", "", 2, "single quotes"},
-		"no assignment":           {"A=1\nB\n", "", 2, "NAME=VALUE"},
-		"Redis without quotes":    {"a,1,b,2\n", "", 0, "redis-cli --csv HGETALL"},
-		"Redis, and a semicolon":  {"a,1,b,x;y\n", "", 0, "redis-cli --csv HGETALL"},
-		"Redis, and spaces":       {"a,1,b,x; y\n", "", 0, "redis-cli --csv HGETALL"},
-		"Redis on a terminal":     {"1) \"a\"\n2) \"1\"\n", "", 1, "redis-cli --csv HGETALL"},
-		"Redis 7 on a terminal":   {"1# \"a\" => \"1\"\n", "", 1, "redis-cli --csv HGETALL"},
-		"Redis in lines":          {"a\n1\nb\n2\n", "", 0, "redis-cli --csv HGETALL"},
-		"a key of many cells":     {"1,a,x;y\n2,b,z;w\n", "", 0, "-format csv:semicolon"},
-		"Excel with one column":   {"sep=;\r\nValue\r\na\r\n", "", 0, "unrecognized format"},
-		"not a number":            {"{\"revision\":1,\"items\":[\n{\"key\":\"a\",\"value\":NaN}]}", "", 2, "NaN"},
-		"Redis with a list":       {"\"a\",\"b\",\"c\"\n", "redis", 1, "alternating"},
-		"Redis without a value":   {"\"a\",NULL\n", "redis", 1, "did not have it"},
-		"sections":                {"[a]\nb=1\n", "", 1, "sections"},
-		"binary":                  {"\x7fELF\x02\x00\xff", "", 1, "binary"},
-		"a long first row":        {"a;\"b," + strings.Repeat("x", sampleSize) + "\"\n", "", 0, "-format csv:comma or -format csv:semicolon"},
-		"prose":                   {"Hello\nall\n", "", 0, "unrecognized format"},
-		"a spreadsheet":           {"PK\x03\x04\x14", "", 0, "save the sheet as CSV"},
-		"damaged gzip":            {"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff", "", 0, "truncated"},
-		"another format":          {"{\"a\":\"1\"}", "etcd", 1, "etcd export"},
-		"no such format":          {"", "xml", 0, "must be one of"},
+		"invalid UTF-8":              {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"caf\xe9\",\"value\":\"1\"}\n", "", 2, "-encoding"},
+		"half a surrogate pair":      {"{\"key\":\"a\",\n\"value\":\"\\ud83d\"}", "", 2, "surrogate"},
+		"a field twice":              {"{\"key\":\"a\",\"value\":\"1\",\n\"value\":\"2\"}", "", 2, "duplicate field"},
+		"an unknown field":           {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"1\",\n\"ttl\":\"2\"}", "", 3, `unknown field "ttl"`},
+		"fields of another tool":     {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"MQ==\",\"flags\":0}", "", 2, `unknown field "flags"`},
+		"a key twice":                {"{\"a\":\"1\",\n\"a\":\"2\"}", "", 2, "duplicate key"},
+		"no value":                   {`{"key":"a"}`, "", 1, `missing "value"`},
+		"no key":                     {`{"value":"a"}`, "", 1, `missing "key"`},
+		"key or key":                 {"{\"a\":\"1\",\"key\":\"b\",\n\"value\":\"2\"}", "", 2, "-format json or -format keyval"},
+		"key and others":             {`{"key":"a","port":"1"}`, "", 1, "-format json"},
+		"base64 or not":              {`{"key":"user","mod_revision":2,"value":"data"}`, "", 1, "-format keyval or -format etcd"},
+		"etcd's keys alone":          {`{"header":{"revision":5},"kvs":[{"key":"YQ=="},{"key":"Yg=="}],"count":2}`, "", 1, "--keys-only"},
+		"Consul or not":              {`[{"key":"a","value":"ZGIuZXhhbXBsZQ=="}]`, "", 1, "-format keyval or -format consul"},
+		"an escaped quote":           {"A=1\nB='a\\'#b'\n", FormatEnv, 2, "double quotes"},
+		"no base64":                  {`{"kvs":[{"key":"?"}]}`, "", 1, "not valid base64"},
+		"an array of texts":          {`["a","b"]`, "", 1, "an object was expected"},
+		"cut short":                  {"[{\"key\":\"a\",\"value\":\"1\"}\n", "", 2, "closing bracket"},
+		"commas between lines":       {"{\"a\":\"1\"},\n{\"b\":\"2\"}", "", 1, "comma between two objects"},
+		"a NUL":                      {"{\"a\":\"1\"}\x00{\"b\":\"2\"}", "", 1, "NUL"},
+		"a fence":                    {"```json\n{}\n```", "", 1, "```"},
+		"three columns":              {"a,b,c\nd,e,f\n", FormatCSV, 0, "3 columns"},
+		"an unquoted comma":          {"key,value\na,Hello, all\n", FormatCSV, 2, "in quotes"},
+		"no value in a row":          {"key,value\na\n", FormatCSV, 2, "too few cells"},
+		"perhaps a header":           {"user,role\nann,admin\n", FormatCSV, 0, "csv:no-header"},
+		"perhaps a header, too":      {"who,what\nuser/ann,admin\nuser/bob,guest\n", FormatCSV, 0, "csv:no-header"},
+		"perhaps a header, again":    {"who,age\nann,30\nbob,40\n", FormatCSV, 0, "csv:no-header"},
+		"a header of settings":       {"Setting,Value\nhost,db\n", FormatCSV, 0, "csv:header"},
+		"an SQL header":              {"config_key,config_value\nhost,db\n", FormatCSV, 0, "csv:header"},
+		"quotes around a comment":    {"A={\"a\": \"b #c\"}\n", FormatEnv, 1, "single quotes"},
+		"a comment in 'quotes'":      {"A=say 'b #c'\n", FormatEnv, 1, "double quotes"},
+		"a header in camel case":     {"configKey,configValue\nhost,db\n", FormatCSV, 0, "csv:header"},
+		"a header with dots":         {"config.key,config.value\nhost,db\n", FormatCSV, 0, "csv:header"},
+		"a quote inside a word":      {"A=x'b #c'\n", FormatEnv, 1, "double quotes"},
+		"a header with dashes":       {"config-key,config-value\nhost,db\n", FormatCSV, 0, "csv:header"},
+		"a reversed SQL header":      {"config_value,config_key\ndb,host\n", FormatCSV, 0, "csv:header"},
+		"default values first":       {"Default Value,Parameter\n1,a\n", "csv:header", 0, "may be in the second"},
+		"values first":               {"Wert;Schlüssel\n1;a\n", "csv:header", 0, "may be in the second"},
+		"a German header":            {"Schlüssel;Wert\nhost;db\n", FormatCSV, 0, "csv:header"},
+		"a French header":            {"Clé;Valeur\nHost;db\n", FormatCSV, 0, "csv:header"},
+		"a capitalized header":       {"Einstellung;Inhalt\nhost;db\n", FormatCSV, 0, "csv:header"},
+		"a comment or a color":       {"A=1\r\nB=\r\nC = #ff0000\r\n", FormatEnv, 3, "single quotes"},
+		"a short escape":             {"a=1\nb=C:\\users\n", FormatProperties, 2, "hexadecimal"},
+		"half a pair of escapes":     {"a=\\ud83d!", FormatProperties, 1, "surrogate"},
+		"perhaps a title":            {"Users,\n,\nann,admin\nbob,guest\n", FormatCSV, 0, "csv:no-header"},
+		"spaces of whom":             {"a,1\nb, 2\n", FormatCSV, 2, "csv:trim or csv:keep-spaces"},
+		"an open quote":              {"key,value\na,1\nb,\"2\n3\n", FormatCSV, 3, "unterminated quote"},
+		"after a quote":              {"key,value\na,\"1\"2\n", FormatCSV, 2, "closing quote"},
+		"two tables":                 {"key,value\na,1\nkey,value\nb,2\n", FormatCSV, 3, "repeated header"},
+		"two tables with marks":      {"a,1\n\ufeffb,2\n", FormatCSV, 2, "byte-order mark"},
+		"which separator":            {"a,b;c\n", FormatCSV, 0, "-format csv:comma or -format csv:semicolon"},
+		"a variable that expands":    {"A=1\nB=$HOME/x\n", FormatEnv, 2, "single quotes"},
+		"an escape of some":          {"A=1\nB=\"C:\\temp\"\n", FormatEnv, 2, "single quotes"},
+		"no assignment":              {"A=1\nB\n", FormatEnv, 2, "NAME=VALUE"},
+		"Redis without quotes":       {"\"a\",\"1\",\"b\",\"2\"\n", FormatCSV, 0, "-format redis"},
+		"Redis, and spaces":          {"a,1,b,x; y\n", FormatCSV, 0, "redis-cli --csv HGETALL"},
+		"Redis on a terminal":        {"1) \"a\"\n2) \"1\"\n", FormatRedis, 1, "redis-cli --csv HGETALL"},
+		"a key of many cells":        {"1,a,x;y\n2,b,z;w\n", FormatCSV, 0, "-format csv:semicolon"},
+		"Excel with one column":      {"sep=;\r\nValue\r\na\r\n", FormatCSV, 2, "only one cell"},
+		"not a number":               {"{\"revision\":1,\"items\":[\n{\"key\":\"a\",\"value\":NaN}]}", "", 2, "NaN"},
+		"Redis with a list":          {"\"a\",\"b\",\"c\"\n", "redis", 1, "alternating"},
+		"Redis without a value":      {"\"a\",NULL\n", "redis", 1, "did not have it"},
+		"sections":                   {"[a]\nb=1\n", "", 0, "use -format"},
+		"binary":                     {"\x7fELF\x02\x00\xff", "", 1, "binary"},
+		"a long first row":           {"a;\"b," + strings.Repeat("x", sampleSize) + "\"\n", FormatCSV, 0, "-format csv:comma or -format csv:semicolon"},
+		"empty":                      {" \n", "", 0, "empty"},
+		"empty properties":           {"", FormatProperties, 0, "empty"},
+		"a failed export":            {"A='1'\n" + Incomplete, FormatEnv, 0, "export that wrote it failed"},
+		"a long failed export":       {strings.Repeat("#\n", sampleSize) + Incomplete, FormatEnv, 0, "export that wrote it failed"},
+		"variables without a format": {"A=1\n", "", 0, "use -format"},
+		"YAML without a format":      {"a: 1\n", "", 0, "use -format"},
+		"a comment of HCL":           {"a = 3 // b\n", FormatEnv, 1, "single quotes"},
+		"an error of Redis":          {"ERROR,\"NOAUTH Authentication required.\"\n", FormatRedis, 1, "a Redis error"},
+		"an open first quote":        {"\"a,b\n", FormatCSV, 1, "unterminated quote"},
+		"one column":                 {"a\nb\n", FormatCSV, 0, "only one column"},
+		"three columns, semicolons":  {"setting;default;note\nrate;1,5;x\n", FormatCSV, 0, "semicolons: there are 3 columns"},
+		"an open quote, semicolons":  {"\"a\";\"b\n", FormatCSV, 1, "semicolons: unterminated quote"},
+		"a title of one cell":        {"Report\nhost;db\n", FormatCSV, 1, "semicolons: the row has only one cell"},
+		"a title of two cells":       {"exported,today\nkey,value\na,1\n", FormatCSV, 2, "may be the header"},
+		"a title, other words":       {"exported,today\nSetting,Value\na,1\n", FormatCSV, 2, "may be the header"},
+		"a title as the header":      {"Users,\n,\nuser,role\nann,admin\n", "csv:header", 1, "may be a title"},
+		"prose":                      {"Hello\nall\n", "", 0, "not JSON"},
+		"a spreadsheet":              {"PK\x03\x04\x14", "", 0, "save the sheet as CSV"},
+		"damaged gzip":               {"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff", "", 0, "truncated"},
+		"another format":             {"{\"a\":\"1\"}", "etcd", 1, "etcd export"},
+		"no such format":             {"", "xml", 0, "must be one of"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, _, err := read([]byte(tt.file), Options{Format: tt.format})
@@ -253,28 +268,6 @@ func TestRejectsInvalidInput(t *testing.T) {
 				t.Errorf("got %q and %v, want an error in line %d with %q", shown(got), err, tt.line, tt.says)
 			}
 		})
-	}
-}
-
-func TestYAMLDetection(t *testing.T) {
-	for _, c := range []struct {
-		Options
-		text, want string
-	}{
-		{Options{}, "Exported: today\nkey,value\na,b: c\n", "a=b: c|"},
-		{Options{}, "user:1,ann\nuser:2,bob\n", "user:1=ann|user:2=bob|"},
-		{Options{}, "A='b: c'\n", "A=b: c|"},
-		{Options{}, "hosts: a, b\nports: 1, 2\n", "hosts=a, b|ports=1, 2|"},
-		{Options{}, "# settings\r\n---\r\ndb:\r\n  hosts: [a, b]\r\n", `db/hosts=["a","b"]|`},
-		{Options{}, "\"a,b\": 1\n", "a,b=1|"},
-		{Options{}, strings.Repeat("# b, c\n", sampleSize/8) + "a:\n" + strings.Repeat(" \n", sampleSize), "a=|"},
-		{Options{Name: "a.YML"}, "{a: b}", "a=b|"},
-		{Options{Name: "a.yaml"}, `{"a":"b"}`, "a=b|"},
-		{Options{Format: "csv"}, "a: b,c\n", "a: b=c|"},
-	} {
-		if got, _, err := read([]byte(c.text), c.Options); err != nil || shown(got) != c.want {
-			t.Errorf("%q: got %q, %v, want %q", c.text, shown(got), err, c.want)
-		}
 	}
 }
 
@@ -288,7 +281,7 @@ func export(t *testing.T, format Format, key, value string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, _, err := read([]byte(file.String()), Options{}); err != nil || !slices.EqualFunc(got, []Item{{Key: key, Value: []byte(value)}}, sameItem) {
+	if got, _, err := read([]byte(file.String()), Options{Format: format}); err != nil || !slices.EqualFunc(got, []Item{{Key: key, Value: []byte(value)}}, sameItem) {
 		t.Errorf("%q is read back as %q, %v", file.String(), shown(got), err)
 	}
 	return file.String()
@@ -320,11 +313,32 @@ func TestJSONHasNoControlCharacters(t *testing.T) {
 	}
 }
 
-// The file name decides when the contents fit two formats.
 func TestFileNameSelectsFormat(t *testing.T) {
-	for name, want := range map[string]string{"a.csv": "A=1=2|", ".env.local": "A=1,2|", "A.ENV.gz": "A=1,2|", "a.properties": "A=1,2|"} {
-		if got, _, err := read([]byte("A=1,2\n"), Options{Name: name}); err != nil || shown(got) != want {
-			t.Errorf("%s: got %q, %v, want %q", name, shown(got), err, want)
+	const object, record = `{"a":"1","b":"2"}`, `{"key":"a","value":"1"}`
+	for _, tt := range []struct{ name, file, want string }{
+		{"a.csv", "A=1,2", "A=1=2|"},
+		{"a.tsv", "a\t1,2", "a=1,2|"},
+		{"a.tsv", "a,1", "a=1|"},
+		{".env.csv", "A=1,2", "A=1=2|"},
+		{".env.local", "A=1,2", "A=1,2|"},
+		{"A.ENV.gz", "A=1,2", "A=1,2|"},
+		{"a.properties", "A: 1,2", "A=1,2|"},
+		{"a.YML", object, "a=1|b=2|"},
+		{"a.conf", object, "a=1|b=2|"},
+		{"a.tfvars", object, "a=1|b=2|"},
+		{".env.json", record, "a=1|"},
+		{"a.json", "a: 1", "expected a JSON object"},
+		{"a.conf", "A=1", "use -format"},
+		{"env.example", "A=1", "use -format"},
+		{"a.ini", "a = 1", "not supported"},
+		{"a.toml", "[\"a\"]", "not supported"},
+		{"a.tfvars", "a = 1", "not supported"},
+		{"a.csv", object, "looks like JSON"},
+		{"a.yaml", record, "looks like JSON"},
+	} {
+		items, _, err := read([]byte(tt.file), Options{Name: tt.name})
+		if got := shown(items); err == nil && got != tt.want || err != nil && !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%s with %q: got %q, %v, want %q", tt.name, tt.file, got, err, tt.want)
 		}
 	}
 }
@@ -367,16 +381,6 @@ func TestWarnsOfValuesThatToolsReadDifferently(t *testing.T) {
 	}
 }
 
-// Earlier releases read such a file as .env, so it is not refused.
-func TestWarnsOfINIWithoutSections(t *testing.T) {
-	for format, want := range map[Format]int{FormatAuto: 1, FormatEnv: 0} {
-		got, r, err := read([]byte("a = x ; comment\n"), Options{Name: "a.INI", Format: format})
-		if err != nil || shown(got) != "a=x ; comment|" || strings.Count(fmt.Sprint(r.Notes()), "INI") != want {
-			t.Errorf("as %s: got %q, %v, %q, want %d warnings", format, shown(got), err, r.Notes(), want)
-		}
-	}
-}
-
 func TestNotesListSkippedItems(t *testing.T) {
 	for file, want := range map[string]string{
 		"key,value,remark\na,1,x\nb,2,y\n":                              `skipped the column "remark"`,
@@ -392,7 +396,8 @@ func TestNotesListSkippedItems(t *testing.T) {
 		"A=two words\nexport B=#1 C='2 3' # x\n":                        "",
 		`[{"key":"a","flags":0,"value":"MQ=="}]`:                        "",
 	} {
-		_, r, err := read([]byte(file), Options{})
+		name := map[byte]string{'k': "a.csv", 'A': "a.env", 'e': "a.env"}[file[0]]
+		_, r, err := read([]byte(file), Options{Name: name})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -430,7 +435,7 @@ func FuzzRead(f *testing.F) {
 	})
 }
 
-// A reader detects and reads back whatever a writer writes.
+// A reader reads back whatever a writer writes.
 func FuzzRoundTrip(f *testing.F) {
 	f.Add("user/ann", []byte("admin"), "b", []byte(""))
 	f.Add("key", []byte("value"), "a\n", []byte(" x\r\n\ty, \"z\"; "))
@@ -464,9 +469,9 @@ func FuzzRoundTrip(f *testing.F) {
 			}
 			for _, known := range []Format{format, FormatAuto} {
 				if known == FormatAuto && format == formatUnquoted {
-					continue // it looks like any .env file
+					continue // no extension selects it
 				}
-				got, _, err := read(file.Bytes(), Options{Format: known})
+				got, _, err := read(file.Bytes(), Options{Format: known, Name: "a." + string(format)})
 				if known == FormatAuto && format == FormatJSON && err != nil && strings.Contains(err.Error(), "-format json") {
 					continue // a key is called "key", and it asks
 				}

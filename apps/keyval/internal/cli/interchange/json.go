@@ -262,23 +262,27 @@ func (d *document) field(parent path, name string, line int) (hash uint64, _ err
 			return part(name, line)
 		})
 	case c == '[' && d.index:
+		d.notes.lists.add(at.key, true)
 		err = d.in.list(']', func() error { return part(strconv.Itoa(parts), d.in.lines.now()) })
 	default:
-		if item.Value, err = d.in.leaf(); c == 'n' {
-			d.notes.addNull(item)
-		}
+		item.Value, err = d.in.leaf()
 	}
 	if err != nil {
 		return 0, err
 	}
-	isKey := parts == 0 && !(c == '[' && d.index)
+	isKey := parts == 0 && !(c == '[' && d.index) && c != 'n'
 	if isKey {
 		hash = hashOf(item)
 	}
-	if again, err := d.paths.add(at.key, hash, line); again || err != nil || !isKey {
+	switch again, err := d.paths.add(at.key, hash, line); {
+	case again || err != nil:
 		return hash, err
+	case isKey:
+		return hash, d.item(item, line)
+	case c == 'n':
+		d.notes.addNull(at.key, d.index)
 	}
-	return hash, d.item(item, line)
+	return hash, nil
 }
 
 // retypedListing matches the start of a GET /keys response whose revision another program has
@@ -329,6 +333,7 @@ func (d *document) envelope(name string, c byte, line int) error {
 	}
 	if name == "more" && string(text) == "true" || name == "cursor" && string(text) != `""` {
 		d.notes.add("the file holds a partial listing: the source has more keys")
+		d.notes.partial = true
 	}
 	return nil
 }

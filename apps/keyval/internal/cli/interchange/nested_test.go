@@ -3,18 +3,19 @@ package interchange
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
 
 func TestNestedFiles(t *testing.T) {
 	for name, tt := range map[string]struct{ file, want string }{
-		"scalars.json":  {`{"a":1.10,"b":true,"c":null,"d":12345678901234567890,"e":"\u00fc"}`, "a=1.10|b=true|c=null|d=12345678901234567890|e=ü|"},
+		"scalars.json":  {`{"a":1.10,"b":true,"c":null,"d":12345678901234567890,"e":"\u00fc"}`, "a=1.10|b=true|d=12345678901234567890|e=ü|"},
 		"objects.json":  {`{"db":{"key":"k","value":{"":1},"Key":{}}}`, "db/key=k|db/value/=1|db/Key={}|"},
 		"arrays.json":   {"{\"a\": [1.10, \"<x y>\",\n {\"b\": 1, \"B\": []}]}", `a=[1.10,"<x y>",{"b":1,"B":[]}]|`},
 		"version.json":  {`{"version":3,"db":{"key":1}}`, "version=3|db/key=1|"},
 		"header.json":   {`{"header":{"title":"a"},"footer":"b"}`, "header/title=a|footer=b|"},
-		"scalars.yaml":  {"a: 1.10\nb: 010\nno: no\nd:\ne: ~\nf: 'it''s' # x\n1.0: 2026-01-02\n", "a=1.10|b=010|no=no|d=|e=~|f=it's|1.0=2026-01-02|"},
+		"scalars.yaml":  {"a: 1.10\nb: 010\nno: no\nd:\ne: ~\nf: 'it''s' # x\n1.0: 2026-01-02\n", "a=1.10|b=010|no=no|f=it's|1.0=2026-01-02|"},
 		"blocks.yaml":   {"a: |\r\n  x\r\n  y\r\nb: >-\r\n  x\r\n  y\r\n", "a=x\ny\n|b=x y|"},
 		"objects.yaml":  {"a:\n  b: {c: 1}\n  d: {}\n", "a/b/c=1|a/d={}|"},
 		"arrays.yaml":   {"a: [1.10, 010, no, true, '1', !!str 2, ~, <b>, {z: 1, y: []}]", `a=[1.10,"010","no",true,"1","2",null,"<b>",{"z":1,"y":[]}]|`},
@@ -24,7 +25,6 @@ func TestNestedFiles(t *testing.T) {
 		"names.yaml":    {"a: &a b\n*a : 1\n'<<': 2\n", "a=b|b=1|<<=2|"},
 		"braces.yaml":   {"{a: 1}", "a=1|"},
 		"empty.yaml":    {"--- {}", ""},
-		"record.yaml":   {`{"key":"a","value":"1"}`, "a=1|"},
 		"quoted.yaml":   {`{"a": b}`, "a=b|"},
 		"count.json":    {`{"count":5,"header":{"title":"x"}}`, "count=5|header/title=x|"},
 		"revision.json": {`{"revision":5,"a":1}`, "revision=5|a=1|"},
@@ -71,6 +71,8 @@ func TestRejectsNestedFiles(t *testing.T) {
 		"in an array.yaml": {"a:\n- b: 1\n  b: 2\n", 3, `duplicate key "b"`},
 		"documents.yaml":   {"a: 1\n---\nb: 2\n", 2, "second YAML document"},
 		"array.yaml":       {"- a,b\n", 1, storeWhole},
+		"null or not.yaml": {"a: ''\na:\n", 2, `duplicate key "a"`},
+		"null or not.json": {"{\"a\":null,\n\"a\":\"null\"}", 2, `duplicate key "a"`},
 		"tag.yaml":         {"a: 1\nb: !secret db\n", 2, "!secret"},
 		"template.yaml":    {"a: 1\nb: {{ x }}\n", 2, "template"},
 		"tab.yaml":         {"a:\n\tb: 1\n", 2, "indentation"},
@@ -84,16 +86,10 @@ func TestRejectsNestedFiles(t *testing.T) {
 		"deep item.yaml":   {"a:\n- " + nested("{a: ", "}"), 2, "levels of nesting"},
 		"large.yaml":       {"a: " + strings.Repeat("x", maxYAML), 0, "at most 16MiB"},
 		"like YAML.json":   {"{a: 1}", 1, "double quotes"},
-		"like YAML.tsv":    {"a: b\tc\n", 0, "-format tsv or -format yaml"},
-		"like YAML.csv":    {"a: b,c\n", 0, "-format csv or -format yaml"},
 		"first line.yaml":  {"a: b: c\nd: 1\n", 1, "invalid YAML"},
 		"no anchor.yaml":   {"a: 1\r\nb: *c\r\nd: 1\r\n", 2, "unknown anchor"},
 		"indented.yaml":    {"a:\n  b: 'x\n    y'\n  c:\n    d: 1\n   e: 2", 6, "indentation"},
 		"open quote.yaml":  {"a: 'x\nb: 1\nc: 2\n", 1, "quotes"},
-		"comment.ini":      {"# a\n; b\n[c]\nd = 1\n", 3, "sections"},
-		"sections.toml":    {"a = 1\n[b]\nc = 2\n", 2, storeWhole},
-		"commas.ini":       {"a=1,2\n", 0, storeWhole},
-		"quotes.toml":      {"a = \"x\"\nb = \"\"\"y\"\"\"\n", 2, storeWhole},
 	} {
 		_, _, err := read([]byte(tt.file), Options{Name: name})
 		if wrong, ok := errors.AsType[*Error](err); !ok || wrong.Line != tt.line || !strings.Contains(wrong.Reason, tt.says) {
@@ -128,8 +124,42 @@ func TestAdvisesFormatJSON(t *testing.T) {
 	}
 }
 
-func TestFormatYAMLOverridesDetection(t *testing.T) {
+func TestFormatOverridesFileName(t *testing.T) {
 	if got, _, err := read([]byte("a: b,c\n"), Options{Name: "a.csv", Format: FormatYAML}); err != nil || shown(got) != "a=b,c|" {
 		t.Errorf("got %q, %v, want a=b,c", shown(got), err)
+	}
+}
+
+func TestNullsHaveNoKey(t *testing.T) {
+	for _, tt := range []struct {
+		format            Format
+		file, want, nulls string
+	}{
+		{FormatYAML, "a:\nb: 'null'\nc: ~\nd: {e: null}\nf: ''\ng: [~]", "b=null|f=|g=[null]|", "a c d/e"},
+		{FormatJSON, `{"a":null,"a":null,"b":"null","d":{"e":null},"g":[null]}`, "b=null|g=[null]|", "a d/e"},
+		{"yaml:index", "a: [~, x]", "a/1=x|", "a/0"},
+		{"json:index", `{"a":[null,"x"]}`, "a/1=x|", "a/0"},
+		{FormatConsul, `[{"Key":"a","Value":null}]`, "a=|", ""},
+	} {
+		got, r, err := read([]byte(tt.file), Options{Format: tt.format})
+		if err != nil || shown(got) != tt.want || strings.Join(r.Nulls(), " ") != tt.nulls {
+			t.Errorf("%s: got %q, %v and the nulls %q, want %q and %q", tt.file, shown(got), err, r.Nulls(), tt.want, tt.nulls)
+		}
+	}
+}
+
+func TestElementsOfLists(t *testing.T) {
+	const file = `{"a":[],"b":{"c":[1]},"codes":null,"object":{"0":1},"users":null}`
+	elements := []string{"p/a/1", "p/a/10/url", "p/b/c/1", "p/users/0/name", "p/users/1"}
+	others := []string{"p/a", "p/a/-1", "p/a/01", "p/a/note", "p/a/x/1", "p/ab/1", "p/a1", "p/b/1", "p/codes/404", "p/object/1"}
+	stored := slices.Sorted(slices.Values(slices.Concat(elements, others)))
+	for format, want := range map[Format][]string{"json:index": elements, "yaml:index": elements, FormatJSON: nil, FormatYAML: nil} {
+		_, r, err := read([]byte(file), Options{Format: format})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.Lists().Elements("p/", stored); !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", format, got, want)
+		}
 	}
 }

@@ -3,7 +3,6 @@ package interchange
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"runtime"
 	"strings"
@@ -15,38 +14,30 @@ import (
 
 // Each file is read as the program that owns it would read it. A format follows the name after a space.
 func TestFilesOfPrograms(t *testing.T) {
-	for name, tt := range map[string]struct{ file, want, note string }{
-		"comments.json":        {"// a\r\n/* b\n**/{\"a\"/**/: \"//x\\\"/*\", // c\n\"b\":1/*2*/,\"c\":[1, /* ] */ 2 // d\n]}// e", `a=//x"/*|b=1|c=[1,2]|`, ""},
-		"commas.json":          {"{\"a\":[1,{\"b\":\",]\",},],\"c\":{\"d\":1, // e\n},}", `a=[1,{"b":",]"}]|c/d=1|`, ""},
-		"records.json":         {`[{"key":"a","value":"1","version":1,},/**/]`, "a=1|", ""},
-		"null.json":            {`{"a":"null","b":null,"c":null}`, "a=null|b=null|c=null|", `"b", and any other null`},
-		"null.yaml":            {"a:\nb: 'null'\nc: ~\nd: null", "a=|b=null|c=~|d=null|", `"c", and any other null, becomes the text "~"`},
-		"again.json":           {`{"a":1,"b":{"c":2,"d":3},"a":1,"b":{"d":3,"c":2},"b/c":2}`, "a=1|b/c=2|b/d=3|", ""},
-		"again.yaml":           {"a: &x 1\nb: {c: [2]}\na: *x\nb: {c: [2]}", "a=1|b/c=[2]|", ""},
-		"again.env":            {"A=1\nA='1'\n", "A=1|", ""},
-		"again.properties":     {"a=1\na: 1\n", "a=1|", ""},
-		"a.yml yaml:index":     {"a: [x, {b: [[y]]}]\nc: []\ntls: {}", "a/0=x|a/1/b/0/0=y|tls=|", ""},
-		"a.json json:index":    {`{"a":["x",{"b":[["y"]]}],"c":[],"tls":{}}`, "a/0=x|a/1/b/0/0=y|tls=|", ""},
-		"windows.env":          {"A=\"x\r\ny\\r\"\r\nB='x\r\ny'\r\n", "A=x\ny\r|B=x\ny|", ""},
-		"a.env env:unquoted":   {" # a\r\n\nA='x' # $y \r\n  B==\n", "A='x' # $y |B==|", ""},
-		"a.tfvars":             {"// it's\na = 3 // b\n/* c = 1\n*/\nd = \"e\" /* f */\ng = true#h\ni = [\"x://y#z\", 1,] // j", `a=3|d=e|g=true|i=["x://y#z", 1,]|`, ""},
-		"url.tfvars":           {"a = http://b/c // d\n", "a=http://b/c|", ""},
-		"labels.csv":           {"//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|", ""},
-		"labels":               {"//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|", ""},
-		"tfvars":               {"a = 3 // b\n", "a=3 // b|", ".tfvars"},
-		"list":                 {"a = [-3] // b\n", "a=[-3] // b|", ".tfvars"},
-		"url":                  {"a = https://b\n", "a=https://b|", ""},
-		"a.env.csv":            {"A=$b,1\n", "A=$b=1|", ""},
-		"table":                {"cn=a,$b\nc,2\n", "cn=a=$b|c=2|", ""},
-		"banner.properties":    {"a=1\n#---\n# b\n#---\nb=2\n #---\nc=3\n#----\nd=4", "a=1|b=2|c=3|d=4|", ""},
-		"separator.properties": {"#---\na=1\n#---\n", "a=1|", ""},
+	for name, tt := range map[string]struct{ file, want string }{
+		"comments.json":        {"// a\r\n/* b\n**/{\"a\"/**/: \"//x\\\"/*\", // c\n\"b\":1/*2*/,\"c\":[1, /* ] */ 2 // d\n]}// e", `a=//x"/*|b=1|c=[1,2]|`},
+		"commas.json":          {"{\"a\":[1,{\"b\":\",]\",},],\"c\":{\"d\":1, // e\n},}", `a=[1,{"b":",]"}]|c/d=1|`},
+		"records.json":         {`[{"key":"a","value":"1","version":1,},/**/]`, "a=1|"},
+		"again.json":           {`{"a":1,"b":{"c":2,"d":3},"a":1,"b":{"d":3,"c":2},"b/c":2}`, "a=1|b/c=2|b/d=3|"},
+		"again.yaml":           {"a: &x 1\nb: {c: [2]}\na: *x\nb: {c: [2]}", "a=1|b/c=[2]|"},
+		"again.env":            {"A=1\nA='1'\n", "A=1|"},
+		"again.properties":     {"a=1\na: 1\n", "a=1|"},
+		"a.yml yaml:index":     {"a: [x, {b: [[y]]}]\nc: []\ntls: {}", "a/0=x|a/1/b/0/0=y|tls=|"},
+		"a.json json:index":    {`{"a":["x",{"b":[["y"]]}],"c":[],"tls":{}}`, "a/0=x|a/1/b/0/0=y|tls=|"},
+		"windows.env":          {"A=\"x\r\ny\\r\"\r\nB='x\r\ny'\r\n", "A=x\ny\r|B=x\ny|"},
+		"a.env env:unquoted":   {" # a\r\n\nA='x' # $y \r\n  B==\n", "A='x' # $y |B==|"},
+		"labels.csv":           {"//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|"},
+		"url.env":              {"a = https://b\n", "a=https://b|"},
+		"a.env.csv":            {"A=$b,1\n", "A=$b=1|"},
+		"banner.properties":    {"a=1\n#---\n# b\n#---\nb=2\n #---\nc=3\n#----\nd=4", "a=1|b=2|c=3|d=4|"},
+		"separator.properties": {"#---\na=1\n#---\n", "a=1|"},
 	} {
 		file, format, _ := strings.Cut(name, " ")
 		got, r, err := read([]byte(tt.file), Options{Name: file, Format: Format(format)})
 		if err != nil || shown(got) != tt.want {
 			t.Errorf("%s: got %q, %v, want %q", name, shown(got), err, tt.want)
-		} else if notes := r.Notes(); len(notes) != min(len(tt.note), 1) || !strings.Contains(fmt.Sprint(notes), tt.note) {
-			t.Errorf("%s: got the notes %q, want %q", name, notes, tt.note)
+		} else if notes := r.Notes(); len(notes) > 0 {
+			t.Errorf("%s: got the notes %q, want none", name, notes)
 		}
 	}
 }
@@ -68,17 +59,10 @@ func TestRejectsFilesOfPrograms(t *testing.T) {
 		"other list.yaml":    {"a: [1, 2]\na: [1, 3]", 2, "duplicate key"},
 		".env":               {"A=${B},c\nD=e,f\n", 1, "env:literal"},
 		".env.local":         {"A B=c,d\n", 1, "expected NAME=VALUE"},
-		"no name":            {"# a\nD=e,f\nA=${B},c\n", 3, "env:literal"},
 		"spring.properties":  {"a=1\n# b\n\n#--- \n\nc=2\n", 4, "second document"},
 		"spring2.properties": {"a=1\r\n# b\r\n!---\r\nc=2\r\n", 3, "second document"},
-		"spring":             {"a=1\n#---\nspring.config.activate.on-profile=test\n", 3, "second document"},
-		"block.tfvars":       {"a = {\n  b = 1\n}\n", 3, "?raw"},
-		"dollar.tfvars":      {"a = \"b$c\"\n", 1, "env:literal"},
-		"comment":            {"[a] # b\nc = 1\n", 1, "?raw"},
-		"quoted.toml":        {"[\"a.b\"]\nc = 1\n", 1, "?raw"},
-		"two lines":          {"A=\"b,c\nd,${E}\"\n", 1, "env:literal"},
-		"main.tf":            {"variable \"a\" {}\n", 1, "?raw"},
-		"a.toml":             {"[a]\nb = 1\n", 1, "?raw"},
+		"spring.env":         {"a=1\n#---\nspring.config.activate.on-profile=test\n", 3, "second document"},
+		"two lines.env":      {"A=\"b,c\nd,${E}\"\n", 1, "env:literal"},
 	} {
 		_, _, err := read([]byte(tt.file), Options{Name: name})
 		if wrong, ok := errors.AsType[*Error](err); !ok || wrong.Line != tt.line || !strings.Contains(wrong.Reason, tt.says) {
@@ -89,7 +73,7 @@ func TestRejectsFilesOfPrograms(t *testing.T) {
 
 func TestCommentsSpanReads(t *testing.T) {
 	const text = "[1, /* a\n**/ \"\\\"//\", // b\n]/"
-	got, err := io.ReadAll(iotest.OneByteReader(withoutComments(newInput(iotest.OneByteReader(strings.NewReader(text))), false)))
+	got, err := io.ReadAll(iotest.OneByteReader(withoutComments(newInput(iotest.OneByteReader(strings.NewReader(text))))))
 	if want := "[1,  \n \"\\\"//\"  \n]/"; string(got) != want || err != nil {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}

@@ -15,7 +15,7 @@ const propertySpace = " \t\f"
 var propertyEntry = regexp.MustCompile(`^((?:[^\\=: \t\f]|\\.)*)[ \t\f]*[=:]?[ \t\f]*`)
 
 // readProperties reads a file as java.util.Properties does.
-func readProperties(in *input, item func(Item, int) error) error {
+func readProperties(in *input, _ *notes, item func(Item, int) error) error {
 	var documents springDocuments
 	for {
 		if end, err := in.ended(); end || err != nil {

@@ -15,9 +15,9 @@ import (
 
 // Options describe the input file.
 type Options struct {
-	Format   Format // empty or FormatAuto to detect it
+	Format   Format // if it is empty or FormatAuto, Name selects the format
 	Encoding charset.Encoding
-	// Name is the file's name, if it has one. Its extension decides between formats that both fit.
+	// Name is the file's name, if it has one.
 	Name string
 }
 
@@ -30,15 +30,14 @@ type Reader struct {
 	seen        seenKeys
 }
 
-// NewReader detects the format of r and returns a Reader. Problems with the contents are reported
-// as an [Error].
+// NewReader returns a Reader for r. Problems with the contents are reported as an [Error].
 func NewReader(r io.Reader, o Options) (*Reader, error) {
 	raw, compression, err := decompress(bufio.NewReader(r))
 	if err != nil {
 		return nil, err
 	}
-	in := newSampledInput(Text(raw, o.Encoding))
-	found, err := recognise(in, o)
+	in := newSampledInput(completeReader{Text(raw, o.Encoding)})
+	found, err := readingOf(in, o)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +88,7 @@ func duplicateKey(key string, line int) error {
 	return refusef(line, "duplicate key %s with another value: keep only one", shortened(key))
 }
 
-// String describes the detected format. For JSON it is known only after the first key has been
+// String describes the format. For JSON it is known only after the first key has been
 // read.
 func (r *Reader) String() string {
 	text := r.reading.what()
@@ -102,17 +101,26 @@ func (r *Reader) String() string {
 // Notes describes what was skipped, or may have been meant differently, in the keys read so far.
 func (r *Reader) Notes() []string { return r.notes.texts }
 
-// notes is a list of distinct messages.
+// Nulls returns the settings read so far that are null, and so have no key.
+func (r *Reader) Nulls() []string { return r.notes.nulls }
+
+// Lists returns the lists read so far whose elements are stored by index.
+func (r *Reader) Lists() Lists { return r.notes.lists }
+
+// Partial reports whether the file says that its source has more keys.
+func (r *Reader) Partial() bool { return r.notes.partial }
+
+// notes holds what a file says besides its keys.
 type notes struct {
-	texts []string
-	null  bool // a text is about a null
+	texts   []string // distinct messages
+	nulls   []string
+	lists   Lists
+	partial bool
 }
 
-// addNull notes the first key whose value is null in the file.
-func (n *notes) addNull(item Item) {
-	if !n.null {
-		n.null = true
-		n.add(fmt.Sprintf("warning: %s, and any other null, becomes the text %s: for no value, remove it from the file", shortened(item.Key), shortened(string(item.Value))))
+func (n *notes) addNull(key string, index bool) {
+	if n.nulls = append(n.nulls, key); index {
+		n.lists.add(key, false) // in YAML, a list whose last element is removed becomes null
 	}
 }
 
@@ -157,7 +165,7 @@ func refusef(line int, format string, args ...any) error {
 }
 
 const (
-	// sampleSize is how much of a file is used to detect its format.
+	// sampleSize is how much of a file is used to find the layout of a table, or the kind of JSON.
 	sampleSize = 256 << 10
 
 	// maxItem limits the size of one key and its value in a file. A value can have 32 MiB, and JSON

@@ -6,9 +6,12 @@ import (
 	"strings"
 )
 
+// redisCommand is the command whose output [readRedis] reads.
+const redisCommand = "redis-cli --csv HGETALL NAME"
+
 // readRedis reads the output of redis-cli --csv for a hash: alternating names and values on one
 // line, quoted, with C escapes.
-func readRedis(in *input, item func(Item, int) error) error {
+func readRedis(in *input, _ *notes, item func(Item, int) error) error {
 	name, named := "", false
 	for {
 		if end, err := in.ended(); end || err != nil {

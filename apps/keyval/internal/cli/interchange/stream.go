@@ -27,6 +27,21 @@ func (t textReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// Incomplete is the line that ends the output of a failed export, so that an import behind it fails
+// too. It begins with the ASCII character CAN (cancel), which no [Writer] writes.
+const Incomplete = "\x18 this export failed, and is incomplete\n"
+
+// completeReader fails when it reaches [Incomplete].
+type completeReader struct{ io.Reader }
+
+func (c completeReader) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	if bytes.IndexByte(p[:n], Incomplete[0]) >= 0 {
+		return 0, refusef(0, "the export that wrote it failed, so it is incomplete")
+	}
+	return n, err
+}
+
 // maxWindow limits the memory that a zstd file can make the decoder use.
 const maxWindow = 128 << 20
 

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"sort"
@@ -16,44 +15,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api/strictjson"
 )
-
-var (
-	// yamlEntry matches a line that begins an entry of a mapping or a sequence, or a document.
-	yamlEntry = regexp.MustCompile(`^(?:-|---|%YAML|(?:"[^"]*"|'[^']*'|[^\s"',;=#][^,;\t=]*?):)(?: |$)`)
-	// yamlOther matches the other lines of a document.
-	yamlOther = regexp.MustCompile(`^(?:[ \t\]}]|\.\.\.$)`)
-)
-
-// isYAML reports whether a file has the name of a YAML file, or all lines of its sample fit YAML.
-func isYAML(file string, sample []byte) bool {
-	if hasYAMLName(file) {
-		return true
-	}
-	if len(sample) == sampleSize {
-		sample = sample[:bytes.LastIndexAny(sample, "\r\n")+1]
-	}
-	begun := false
-	for line := range bytes.FieldsFuncSeq(sample, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		switch text := bytes.TrimSpace(line); {
-		case len(text) == 0 || text[0] == '#':
-		case !begun && yamlEntry.Match(text), begun && yamlEntry.Match(line):
-			begun = true
-		case !begun || !yamlOther.Match(line):
-			return false
-		}
-	}
-	return begun
-}
-
-// isYAMLFlow reports whether text begins with a mapping in braces that is not JSON.
-func isYAMLFlow(text []byte) bool {
-	err := json.NewDecoder(bytes.NewReader(text)).Decode(new(json.RawMessage))
-	return bytes.HasPrefix(text, []byte("{")) && errors.As(err, new(*json.SyntaxError))
-}
-
-func hasYAMLName(file string) bool {
-	return slices.Contains([]string{".yaml", ".yml"}, filepath.Ext(plainName(file)))
-}
 
 const (
 	// maxYAML limits a file, because the parser needs many times its size in memory.
@@ -181,7 +142,7 @@ func resolved(n *yaml.Node) *yaml.Node { return cmp.Or(n.Alias, n) }
 
 func sameYAML(a, b *yaml.Node) bool {
 	a, b = resolved(a), resolved(b)
-	return a.Kind == b.Kind && a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, sameYAML)
+	return a.Kind == b.Kind && (a.Tag == "!!null") == (b.Tag == "!!null") && a.Value == b.Value && slices.EqualFunc(a.Content, b.Content, sameYAML)
 }
 
 // A yamlField is an entry of a mapping. Its value is not an alias.
@@ -263,6 +224,7 @@ func (y yamlFlattener) field(f yamlField, parent path) error {
 	case f.value.Kind == yaml.MappingNode:
 		return y.mapping(f.value, at)
 	case f.value.Kind == yaml.SequenceNode && y.index:
+		y.notes.lists.add(at.key, true)
 		for i, element := range f.value.Content {
 			if err := y.field(yamlField{strconv.Itoa(i), element.Line, resolved(element)}, at); err != nil {
 				return err
@@ -275,8 +237,9 @@ func (y yamlFlattener) field(f yamlField, parent path) error {
 			return err
 		}
 		item.Value = b.Bytes()
-	case f.value.Tag == "!!null" && f.value.Value != "":
-		y.notes.addNull(item)
+	case f.value.Tag == "!!null":
+		y.notes.addNull(at.key, y.index)
+		return nil
 	}
 	return y.item(item, f.line)
 }

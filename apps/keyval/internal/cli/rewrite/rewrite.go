@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
@@ -84,15 +85,11 @@ func CommitRewrites(ctx context.Context, s *session.Session, batch []Change, als
 		done, err := s.Put(ctx, w.Key, w.Want.Value, unchanged)
 		return done.Revision, err
 	}
-	txn := s.Txn().If(also...)
+	txn := &api.TxnRequest{Compare: slices.Clone(also)}
 	for _, w := range batch {
-		txn.If(w.Condition()).Then(w.operation())
+		txn.Compare, txn.Success = append(txn.Compare, w.Condition()), append(txn.Success, w.operation())
 	}
-	done, err := txn.Commit(ctx)
-	if err == nil && !done.Succeeded {
-		err = client.ErrConflict
-	}
-	return done.Revision, err
+	return Commit(ctx, s, txn)
 }
 
 // IsConflict reports whether a write definitely failed its condition.

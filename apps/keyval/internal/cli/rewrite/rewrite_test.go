@@ -3,6 +3,7 @@ package rewrite
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -36,6 +37,19 @@ func TestConditionsThatFitBySize(t *testing.T) {
 	batch := []Change{rewriteOfSize("a", transactionBytes-2000)}
 	if got := ConditionsThatFit([]api.Compare{long, long}, batch, map[string]uint64{"max_operations": 128}); len(got) != 1 {
 		t.Errorf("got %d conditions, want 1", len(got))
+	}
+}
+
+func TestCombineHasLimits(t *testing.T) {
+	for _, tt := range []struct {
+		limit      uint64
+		most, size int
+	}{{1, 1, 0}, {2, 4, 0}, {128, 1144, 0}, {2000, 3999, 0}, {128, 3, transactionBytes / 4}} {
+		limits := map[string]uint64{"max_operations": tt.limit}
+		writes := slices.Repeat([]Change{rewriteOfSize("a", tt.size)}, tt.most+1)
+		if Combine(writes[1:], nil, limits) == nil || Combine(writes, nil, limits) != nil {
+			t.Errorf("with max_operations=%d, want room for exactly %d writes of %d bytes", tt.limit, tt.most, tt.size)
+		}
 	}
 }
 

@@ -27,10 +27,12 @@ var exportAbout = slices.Concat(
 	),
 	cmdline.Prose(`-strip-prefix writes the names without PREFIX, as keyval import -prefix reads them. With env, that is the
 default if PREFIX ends in a slash, and further slashes become underscores: shop/db/pool is written as db_pool.
-Empty keys that end in a slash, which are Consul's folders, are not variables.
+Consul stores a folder as an empty key that ends in a slash. Such a key is left out if it has no name
+without the prefix, and is never a variable.
 
 Only the keyval format includes keys with a lease, since the other formats would make them permanent.
-FILE appears only when it is complete; output to a pipe or a device is streamed.
+FILE is replaced only when the export is complete. An export without keys fails, with exit code 3.
+Output to a pipe or a device is streamed; after a failure, it ends in a line that keyval import refuses.
 `),
 )
 
@@ -89,17 +91,17 @@ func exportCommand() *cmdline.Command {
 			if !cmd.Flag("-strip-prefix").Given() {
 				strip = isEnv(as) && strings.HasSuffix(prefix, "/")
 			}
-			nameOf := func(key string) (string, error) { return key, nil }
+			e := &exporter{Session: s, format: as, nameOf: func(key string) (string, error) { return key, nil }}
 			if strip {
 				if prefix == "" {
 					return cmdline.Usagef("-strip-prefix needs a PREFIX")
 				}
-				nameOf = prefixStripper(prefix, as)
+				e.stripped, e.nameOf = prefix, prefixStripper(prefix, as)
 			}
 			if err := checkExtension(file, as); err != nil && !cmd.Flag("-format").Given() {
 				return err
 			}
-			export := func(to io.Writer) error { return export(ctx, s, to, as, nameOf, r, options) }
+			export := func(to io.Writer) error { return e.run(ctx, to, r, options) }
 			if file == "" {
 				return export(s.Stdout)
 			}
@@ -165,52 +167,79 @@ func checkExtension(file string, format interchange.Format) error {
 	return cmdline.Usagef("%s would hold JSON lines: %s; for JSON lines, add -format %s", file, remedy, format)
 }
 
-// export writes a range at a single revision, that of the first page: nodes keep a listing's
-// revision for its later pages.
-func export(ctx context.Context, s *session.Session, to io.Writer, format interchange.Format, nameOf func(key string) (string, error), r client.Range, options []client.ReadOption) error {
-	total, _, err := s.Count(ctx, r, options...) // for the progress bar
-	if err != nil {
-		return err
-	}
-	show := cmdline.NewProgress(s.Stderr, "exporting", total, "keys")
-	defer show.End()
-	w, err := interchange.NewWriter(to, format)
+// exporter is one run of keyval export.
+type exporter struct {
+	*session.Session
+	format   interchange.Format
+	stripped string // the prefix that nameOf removes
+	nameOf   func(key string) (string, error)
+
+	written, leased uint64
+}
+
+// run writes a range. If it fails midway, it marks the output as incomplete: a shell ignores the exit
+// code of all but the last command of a pipeline.
+func (e *exporter) run(ctx context.Context, to io.Writer, r client.Range, options []client.ReadOption) error {
+	w, err := interchange.NewWriter(to, e.format)
 	if err != nil {
 		return err // unreachable: the format was validated
 	}
-	done, leased := uint64(0), uint64(0)
-	for page, err := range s.List(ctx, r, append(options, client.PageSize(session.PageSize))...) {
+	if err := e.writeKeys(ctx, w, r, options); err != nil {
+		if onTerminal := e.OnTerminal && to == e.Stdout; e.written > 0 && !onTerminal {
+			_, _ = io.WriteString(to, interchange.Incomplete) // the first error is the cause
+		}
+		return err
+	}
+	if e.leased > 0 {
+		e.Note("skipped %s with a lease", session.KeyCount(e.leased))
+	}
+	if e.written == 0 {
+		return cmdline.ExitError{Code: session.ExitNotMet, Err: errors.New("there are no keys to export, so nothing was written: check the prefix and the cluster with keyval list")}
+	}
+	if noting, ok := w.(interface{ Notes() []string }); ok {
+		for _, note := range noting.Notes() {
+			e.Note("%s", note)
+		}
+	}
+	return w.Close()
+}
+
+// writeKeys writes the keys at a single revision, that of the first page: nodes keep a listing's
+// revision for its later pages.
+func (e *exporter) writeKeys(ctx context.Context, w interchange.Writer, r client.Range, options []client.ReadOption) error {
+	total, _, err := e.Count(ctx, r, options...) // for the progress bar
+	if err != nil {
+		return err
+	}
+	show := cmdline.NewProgress(e.Stderr, "exporting", total, "keys")
+	defer show.End()
+	done := uint64(0)
+	for page, err := range e.List(ctx, r, append(options, client.PageSize(session.PageSize))...) {
 		if err != nil {
 			return err
 		}
 		for _, kv := range page.Items {
-			if kv.Lease != "" && format != interchange.FormatKeyval {
-				leased++
+			if kv.Lease != "" && e.format != interchange.FormatKeyval {
+				e.leased++
 				continue
 			}
-			if isEnv(format) && len(kv.Value) == 0 && strings.HasSuffix(kv.Key, "/") {
-				continue // Consul stores a folder as such a key
+			isFolder := len(kv.Value) == 0 && strings.HasSuffix(kv.Key, "/") // as Consul stores one
+			if isFolder && (isEnv(e.format) || kv.Key == e.stripped) {
+				continue
 			}
 			key := kv.Key
-			if kv.Key, err = nameOf(key); err != nil {
+			if kv.Key, err = e.nameOf(key); err != nil {
 				return err
 			}
 			if err := w.Write(kv); err != nil {
 				return exportError(err, key, kv.Key)
 			}
+			e.written++
 		}
 		done += uint64(len(page.Items))
 		show.Update(min(done, total)) // keys may have been added since the count
 	}
-	if show.End(); leased > 0 {
-		s.Note("skipped %s with a lease", session.KeyCount(leased))
-	}
-	if noting, ok := w.(interface{ Notes() []string }); ok {
-		for _, note := range noting.Notes() {
-			s.Note("%s", note)
-		}
-	}
-	return w.Close()
+	return nil
 }
 
 // exportError turns an error about a key that the format cannot represent into a usage error.

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
@@ -17,13 +18,15 @@ import (
 )
 
 var importAbout = slices.Concat(
-	cmdline.Prose(`Reads keys from FILE, or from standard input, in one of these formats. The format is detected; if two
-fit, import asks for -format. The input may be compressed with gzip or zstd, and be UTF-8 or UTF-16.`),
+	cmdline.Prose(`Reads keys from FILE, or from standard input. The format comes from -format, or from the file's
+extension: .yaml, .yml, .csv, .tsv, .env or .properties. Any other input must be one of the formats in JSON.
+The input may be compressed with gzip or zstd. It is UTF-8, unless it has a byte order mark or -encoding is given.`),
 	cmdline.List(14,
 		cmdline.Item{Tag: "keyval", Text: "objects with \"key\" and \"value\", as from keyval export, list -o json and GET /keys"},
 		cmdline.Item{Tag: "json, yaml", Text: "an object of keys and values; nested names are joined, so {\"db\": {\"pool\": 20}} sets db/pool.\n" +
 			"Numbers and booleans keep their text, and an array is one value, in JSON. For Traefik, json:index and\n" +
-			"yaml:index store each element under its index, as in servers/0/url. JSON may have comments"},
+			"yaml:index store each element under its index, as in servers/0/url, and delete the stored\n" +
+			"elements that a list no longer has. A null gets no key. JSON may have comments"},
 		cmdline.Item{Tag: "csv, tsv", Text: "a table whose header names the columns key and value, or with two columns and no header;\n" +
 			"options can follow, as in csv:no-header,semicolon,trim"},
 		cmdline.Item{Tag: "env", Text: "NAME=VALUE; env:literal keeps $NAME literally, instead of refusing it. env:unquoted\n" +
@@ -31,15 +34,15 @@ fit, import asks for -format. The input may be compressed with gzip or zstd, and
 		cmdline.Item{Tag: "etcd", Text: "the output of etcdctl get --prefix \"\" -w json"},
 		cmdline.Item{Tag: "consul", Text: "the output of consul kv export"},
 		cmdline.Item{Tag: "redis", Text: "the output of redis-cli --csv HGETALL"},
-		cmdline.Item{Tag: "properties", Text: "a Java properties file; it is detected only by its extension"},
+		cmdline.Item{Tag: "properties", Text: "a Java properties file"},
 	),
-	cmdline.Prose(`Existing keys are overwritten, and none are deleted. Keys that have a lease in the file are skipped, since
-they would become permanent. If an import fails or is interrupted, run the same command again to finish it.
+	cmdline.Prose(`Existing keys are overwritten. Keys that have a lease in the file are skipped, since they would become
+permanent. Empty input is an error. If an import fails or is interrupted, run the same command again to finish it.
 
 With -prefix, import compares the file with the keys under the prefix, and writes only those that differ.
-It writes up to max_operations keys and 4MiB at one revision, and warns if there are more. It lists the
-keys that it added or changed and those that the file lacks, and prints the command that undoes it. Only
--dry-run shows values. See docs/cli.md.
+With -prune, it also deletes those that the file lacks, unless they have a lease. By default it changes up to
+1,144 keys and 4MiB at one revision; a larger import warns, or with -prune is refused. It lists the keys,
+and prints the command that undoes it. Only -dry-run shows values. See docs/cli.md.
 
 Without -prefix, import writes every key, in batches, and warns of values that it overwrites. A file's
 syntax is checked in full before anything is stored; standard input is stored as it arrives. The cluster's
@@ -61,7 +64,7 @@ requires authentication gets them only with -access. With -access=false, no clus
 func importCommand() *cmdline.Command {
 	var limit uint64
 	var from interchange.Options
-	var dry bool
+	var dry, prune bool
 	var etcd etcdFlags
 	size := &cmdline.Setting{
 		Name: "batch", Arg: "N", NoEnv: true,
@@ -70,13 +73,17 @@ func importCommand() *cmdline.Command {
 	}
 	format := &cmdline.Setting{
 		Name: "format", Arg: "FORMAT", NoEnv: true,
-		Usage: "input format", Default: string(interchange.FormatAuto), Words: cmdline.Words(interchange.Readable()),
+		Usage: "input format", Default: string(interchange.FormatAuto), Shown: "from the file's name, or else JSON", Words: cmdline.Words(interchange.Readable()),
 		Parse: func(text string) error {
 			from.Format = interchange.Format(text)
 			return interchange.CheckReadable(from.Format)
 		},
 	}
 	encoding := session.EncodingSetting(&from.Encoding)
+	pruning := &cmdline.Setting{
+		Name: "prune", NoEnv: true,
+		Usage: "delete the keys under -prefix that the file lacks, at the same revision", Parse: cmdline.Bool(&prune),
+	}
 	var cmd *cmdline.Command
 	cmd = session.Define(&cmdline.Command{
 		Name: "import", Args: "[FILE]", Summary: "import keys from a file or from etcd",
@@ -98,7 +105,7 @@ func importCommand() *cmdline.Command {
 				Name: "prefix", Arg: "PREFIX", NoEnv: true,
 				Usage: "store the file's keys under this prefix; with -from-etcd, import only the keys that have it", Parse: cmdline.Text(&etcd.prefix, cmdline.AnyText),
 			},
-			format, encoding,
+			pruning, format, encoding,
 			{
 				Name: "dry-run", NoEnv: true,
 				Usage: "store nothing; show the first keys and the total, or with -prefix or -from-etcd what would change", Parse: cmdline.Bool(&dry),
@@ -108,8 +115,11 @@ func importCommand() *cmdline.Command {
 	}, session.Action{
 		Message: true,
 		Run: func(ctx context.Context, s *session.Session) error {
-			if err := etcd.check(s.Args, format, encoding, size, cmd.Flag("-m")); err != nil {
+			if err := etcd.check(s.Args, format, encoding, size, pruning, cmd.Flag("-m")); err != nil {
 				return err
+			}
+			if prune && !strings.HasSuffix(etcd.prefix, "/") {
+				return cmdline.Usagef("-prune needs a -prefix that ends in a slash, such as shop/")
 			}
 			if etcd.source.Given() {
 				return importEtcd(ctx, s, &etcd, dry)
@@ -120,7 +130,10 @@ func importCommand() *cmdline.Command {
 			}
 			i := &importer{Session: s, name: name, from: from, batch: batch{to: s.Client, limit: int(limit), fixed: size.Given()}}
 			if cmd.Flag("-prefix").Given() {
-				return (&prefixImporter{importer: i, cmd: cmd, prefix: etcd.prefix, dryRun: dry}).run(ctx)
+				return (&prefixImporter{importer: i, cmd: cmd, prefix: etcd.prefix, dryRun: dry, prune: prune}).run(ctx)
+			}
+			if isIndexed(from.Format) {
+				i.indexed = map[string]bool{}
 			}
 			if dry {
 				return i.preview(ctx)
@@ -132,6 +145,8 @@ func importCommand() *cmdline.Command {
 	return cmd
 }
 
+func isIndexed(f interchange.Format) bool { return strings.HasSuffix(string(f), ":index") }
+
 // importer stores keys in input order.
 type importer struct {
 	*session.Session
@@ -142,6 +157,9 @@ type importer struct {
 	leased uint64 // keys skipped because they have a lease
 
 	onLeased func(key string) // is called for each of those; may be nil
+
+	input   *interchange.Reader // once it has been read
+	indexed map[string]bool     // the keys, if the format stores lists by index
 }
 
 func (i *importer) run(ctx context.Context) error {
@@ -150,11 +168,14 @@ func (i *importer) run(ctx context.Context) error {
 		return err
 	}
 	_, err = i.read(ctx, "importing", checked, func(item interchange.Item) error {
-		i.hashes.add(item)
+		i.remember(item)
 		return i.batch.add(ctx, client.OpPut(item.Key, item.Value))
 	})
+	if errors.As(err, new(*interchange.Error)) && i.batch.stored == 0 {
+		return fmt.Errorf("%w; nothing was stored", err)
+	}
 	if err == nil {
-		err = i.batch.store(ctx)
+		err = i.finish(ctx)
 	}
 	if err != nil {
 		return i.batch.incomplete(ctx, err)
@@ -164,6 +185,53 @@ func (i *importer) run(ctx context.Context) error {
 	}
 	i.noteOverwrites(ctx)
 	return imported(i.Session, i.batch.stored, i.leased, false, session.Fields{})
+}
+
+// remember keeps what is needed to compare an item with the cluster's keys later.
+func (i *importer) remember(item interchange.Item) {
+	if i.hashes.add(item); i.indexed != nil {
+		i.indexed[item.Key] = true
+	}
+}
+
+// finish stores the last batch, together with the deletions of surplus elements.
+func (i *importer) finish(ctx context.Context) error {
+	surplus, err := i.surplus(ctx)
+	if err != nil {
+		return err
+	}
+	for _, key := range surplus {
+		if err := i.batch.add(ctx, client.OpDelete(key)); err != nil {
+			return err
+		}
+	}
+	if err := i.batch.store(ctx); err != nil {
+		return err
+	}
+	if len(surplus) > 0 {
+		i.Note("deleted %s, which the file's lists no longer have", session.FirstKeyNames(surplus))
+	}
+	return nil
+}
+
+// surplus returns the stored keys of list elements that the file lacks, except those with a lease.
+func (i *importer) surplus(ctx context.Context) ([]string, error) {
+	var stored []string
+	lists := i.input.Lists()
+	for _, path := range lists.Paths() {
+		for page, err := range i.List(ctx, client.Prefix(path+"/"), client.KeysOnly(), client.PageSize(session.PageSize), client.Linearizable()) {
+			if err != nil {
+				return nil, err
+			}
+			for _, kv := range page.Items {
+				if !i.indexed[kv.Key] && kv.Lease == "" {
+					stored = append(stored, kv.Key)
+				}
+			}
+		}
+	}
+	slices.Sort(stored)
+	return lists.Elements("", slices.Compact(stored)), nil
 }
 
 // isRegular reports whether the input is a regular file. It rejects what cannot be read at all.
@@ -200,7 +268,7 @@ const previewKeys = 5
 func (i *importer) preview(ctx context.Context) error {
 	var rows [][]string
 	count, err := i.read(ctx, "reading", false, func(item interchange.Item) error {
-		i.hashes.add(item)
+		i.remember(item)
 		if len(rows) < previewKeys {
 			rows = append(rows, []string{session.Cell(item.Key, len(item.Key)), session.Cell(string(item.Value), cmdline.MaxShown)})
 		}
@@ -210,6 +278,11 @@ func (i *importer) preview(ctx context.Context) error {
 		return err
 	}
 	i.noteOverwrites(ctx)
+	if surplus, err := i.surplus(ctx); err != nil {
+		i.Note("cannot tell which elements of lists this import would delete: %s", readFailure(ctx, err))
+	} else if len(surplus) > 0 {
+		i.Note("would delete %s, which the file's lists no longer have", session.FirstKeyNames(surplus))
+	}
 	if len(rows) > 0 && i.Format == session.FormatTable {
 		if err := i.Table(append([][]string{{"KEY", "VALUE"}}, rows...)...); err != nil {
 			return err
@@ -219,7 +292,7 @@ func (i *importer) preview(ctx context.Context) error {
 }
 
 // read calls take for each key to store, and returns their count. Unless reported is set, it prints
-// the detected format and what was skipped.
+// the format and what was skipped.
 func (i *importer) read(ctx context.Context, what string, reported bool, take func(interchange.Item) error) (count uint64, err error) {
 	f, err := i.Open(i.name)
 	if err != nil {
@@ -232,7 +305,7 @@ func (i *importer) read(ctx context.Context, what string, reported bool, take fu
 	if err != nil {
 		return 0, i.inputError(err)
 	}
-	i.leased = 0
+	i.input, i.leased = r, 0
 	announced := reported
 	emit := func() {
 		if !announced {
@@ -262,6 +335,9 @@ func (i *importer) read(ctx context.Context, what string, reported bool, take fu
 	if !reported {
 		for _, text := range r.Notes() {
 			i.Note("%s", text)
+		}
+		if nulls := r.Nulls(); len(nulls) > 0 {
+			i.Note("skipped what is null: %s", session.KeyNames(nulls[:min(len(nulls), listedKeys)], len(nulls)))
 		}
 	}
 	return count, nil
@@ -323,7 +399,7 @@ type batch struct {
 	limit int  // operations
 	fixed bool // never split a batch into smaller transactions
 
-	puts    []api.Operation
+	pending []api.Operation
 	bytes   int
 	stored  uint64 // keys stored so far, over all batches
 	written revisionSpan
@@ -336,24 +412,24 @@ func (s *revisionSpan) add(revision uint64) {
 	*s = revisionSpan{first: cmp.Or(s.first, revision), last: revision, count: s.count + 1}
 }
 
-// add appends put to the batch, first storing the batch if it is full.
-func (b *batch) add(ctx context.Context, put api.Operation) error {
-	size := len(put.Key) + len(put.Value)
-	if len(b.puts) >= b.limit || b.bytes+size > batchBytes {
+// add appends a put or a deletion to the batch, first storing the batch if it is full.
+func (b *batch) add(ctx context.Context, o api.Operation) error {
+	size := len(o.Key) + len(o.Value)
+	if len(b.pending) >= b.limit || b.bytes+size > batchBytes {
 		if err := b.store(ctx); err != nil {
 			return err
 		}
 	}
-	b.puts, b.bytes = append(b.puts, put), b.bytes+size
+	b.pending, b.bytes = append(b.pending, o), b.bytes+size
 	return nil
 }
 
 // store commits the pending writes. It halves the batch size if the cluster accepts fewer
 // operations per transaction.
 func (b *batch) store(ctx context.Context) error {
-	for len(b.puts) > 0 {
-		n := min(len(b.puts), b.limit)
-		revision, err := b.commit(ctx, b.puts[:n])
+	for len(b.pending) > 0 {
+		n := min(len(b.pending), b.limit)
+		revision, err := b.commit(ctx, b.pending[:n])
 		var refused *client.Error
 		if errors.As(err, &refused) && refused.Code == "too_many_operations" && n > 1 && !b.fixed {
 			b.limit = n / 2
@@ -363,10 +439,14 @@ func (b *batch) store(ctx context.Context) error {
 			return err
 		}
 		b.written.add(revision)
-		b.stored += uint64(n)
-		b.puts = b.puts[n:]
+		for _, o := range b.pending[:n] {
+			if o.Op == api.OpPut {
+				b.stored++
+			}
+		}
+		b.pending = b.pending[n:]
 	}
-	b.puts, b.bytes = nil, 0
+	b.pending, b.bytes = nil, 0
 	return nil
 }
 
@@ -375,11 +455,11 @@ func (b *batch) incomplete(ctx context.Context, err error) error {
 	return session.PartlyDone(ctx, err, session.KeyCount(b.stored)+" stored")
 }
 
-func (b *batch) commit(ctx context.Context, puts []api.Operation) (revision uint64, _ error) {
-	if len(puts) == 1 { // it may be too large for a JSON request
-		done, err := b.to.Put(ctx, puts[0].Key, puts[0].Value)
+func (b *batch) commit(ctx context.Context, operations []api.Operation) (revision uint64, _ error) {
+	if o := operations[0]; len(operations) == 1 && o.Op == api.OpPut { // it may be too large for a JSON request
+		done, err := b.to.Put(ctx, o.Key, o.Value)
 		return done.Revision, err
 	}
-	done, err := b.to.Txn().Then(puts...).Commit(ctx)
+	done, err := b.to.Txn().Then(operations...).Commit(ctx)
 	return done.Revision, err
 }

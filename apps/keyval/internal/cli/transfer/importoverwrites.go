@@ -45,6 +45,9 @@ func (i *importer) restoredMidway(ctx context.Context) bool {
 	if w.count < 2 || w.last-w.first+1 == w.count { // all those revisions are the import's
 		return false
 	}
+	if len(i.hashes.byKey) == 0 { // it has only deleted keys
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, min(i.Timeout, compareTimeout))
 	defer cancel()
 	key := client.Key(slices.Min(slices.Collect(maps.Keys(i.hashes.byKey)))) // each key's history has all restores

@@ -14,7 +14,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/linediff"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/rewrite"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
@@ -35,6 +34,7 @@ type prefixImporter struct {
 	cmd    *cmdline.Command
 	prefix string
 	dryRun bool
+	prune  bool
 
 	file    rewrite.KeySet  // with the prefix
 	skipped map[string]bool // the file's other keys, which have a lease
@@ -43,13 +43,15 @@ type prefixImporter struct {
 	stored  int // how many of the writes have been committed
 }
 
-// An importPlan says how a file differs from the keys under its prefix. Its lists are sorted by key.
+// An importPlan says how a file differs from the keys under its prefix. Its lists are sorted by key,
+// except that deletions precede the other writes.
 type importPlan struct {
 	revision  uint64 // at which the keys were read
 	writes    []rewrite.Change
 	batches   [][]rewrite.Change // the writes, in transactions
+	combined  *api.TxnRequest    // the only transaction, if its writes are too many for a condition each
 	unchanged []api.Compare      // for each key that needs no write, the condition that this still holds
-	extra     []string           // keys that the file lacks
+	extra     []string           // keys that the file lacks, and that stay
 }
 
 func (p *prefixImporter) run(ctx context.Context) error {
@@ -106,6 +108,12 @@ func (p *prefixImporter) load(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; nothing was stored", err)
 	}
+	if p.prune && count == 0 {
+		return cmdline.Usagef("%s has no keys, so -prune would delete all: to do that, use keyval del -prefix; nothing was stored", p.label())
+	}
+	if p.prune && p.input.Partial() {
+		return cmdline.Usagef("-prune would delete the keys that a partial listing lacks: export all keys, or leave the flag out; nothing was stored")
+	}
 	if count > 0 && prefixed == count {
 		return p.Mistake("the file's keys already begin with %q, and -prefix adds it again: leave the flag out, or export with -strip-prefix", p.prefix)
 	}
@@ -123,7 +131,7 @@ func satisfies(now, want *api.KeyValue) bool {
 // compare starts a new plan.
 func (p *prefixImporter) compare(ctx context.Context) error {
 	p.importPlan = importPlan{}
-	now := rewrite.KeySet{}
+	now, lacking := rewrite.KeySet{}, rewrite.KeySet{}
 	for page, err := range p.List(ctx, client.Prefix(p.prefix), client.PageSize(session.PageSize), client.Linearizable()) {
 		if errors.Is(err, client.ErrForbidden) {
 			return session.WithHint(session.Failure(ctx, err), "import -prefix compares the file with the whole prefix, so it needs to read it; nothing was stored")
@@ -137,9 +145,23 @@ func (p *prefixImporter) compare(ctx context.Context) error {
 				now[kv.Key] = &kv
 			} else if !p.skipped[kv.Key] {
 				p.extra = append(p.extra, kv.Key)
+				if kv.Lease == "" && (p.prune || isIndexed(p.from.Format)) {
+					lacking[kv.Key] = &kv
+				}
 			}
 		}
 	}
+	deleted := slices.Sorted(maps.Keys(lacking))
+	if !p.prune {
+		deleted = p.input.Lists().Elements(p.prefix, deleted)
+	}
+	for _, key := range deleted { // first, because they free quota
+		p.writes = append(p.writes, rewrite.Change{Key: key, Now: lacking[key]})
+	}
+	p.extra = slices.DeleteFunc(p.extra, func(key string) bool {
+		_, found := slices.BinarySearch(deleted, key)
+		return found
+	})
 	for _, key := range slices.Sorted(maps.Keys(p.file)) {
 		if w := (rewrite.Change{Key: key, Now: now[key], Want: p.file[key]}); satisfies(w.Now, w.Want) {
 			p.unchanged = append(p.unchanged, w.Condition())
@@ -164,12 +186,57 @@ func (p *prefixImporter) plan(ctx context.Context, limits map[string]uint64) (er
 	if byFlag {
 		why = fmt.Sprintf("it takes %d transactions, because of -batch", len(p.batches))
 	}
-	if len(p.batches) > 1 {
+	lacksRoom := len(p.batches) > 1 || p.prune && uint64(len(p.writes)) == limits["max_operations"]
+	if lacksRoom && (!p.batch.fixed || len(p.writes) <= p.batch.limit) {
+		if p.combined = rewrite.Combine(p.writes, p.guards(limits["max_operations"]), limits); p.combined != nil {
+			p.batches = [][]rewrite.Change{p.writes}
+		}
+	}
+	switch {
+	case len(p.batches) > 1 && p.prune:
+		return fmt.Errorf("-prune needs a single transaction, but %s", why)
+	case len(p.batches) > 1:
 		p.Note("warning: this import is not atomic: %s", why)
-	} else if !p.dryRun {
+	case !p.dryRun:
 		return nil // the cluster's own check is exact, and refuses all or nothing
 	}
 	return rewrite.CheckGrowth(ctx, p.Session, p.batches, limits)
+}
+
+// guards returns up to limit conditions that hold unless another client has written one of the import's
+// keys since the comparison. Each covers a range between the other keys, which may change at any rate.
+// They cannot notice a deletion, but verify does.
+func (p *prefixImporter) guards(limit uint64) []api.Compare {
+	own := slices.Collect(maps.Keys(p.file))
+	for _, w := range p.writes {
+		if w.Want == nil {
+			own = append(own, w.Key)
+		}
+	}
+	slices.Sort(own)
+	others := slices.AppendSeq(slices.Clone(p.extra), maps.Keys(p.skipped))
+	slices.Sort(others)
+	guards := p.pruneGuard()
+	for len(own) > 0 {
+		n := len(own)
+		if next, _ := slices.BinarySearch(others, own[0]+"\x00"); next < len(others) {
+			n, _ = slices.BinarySearch(own, others[next])
+		}
+		guards = append(guards, api.Compare{Key: own[0], To: own[n-1] + "\x00", All: true, Target: api.TargetModRevision, Op: api.Less, Number: p.revision + 1})
+		own = own[n:]
+	}
+	if uint64(len(guards)) > limit {
+		return []api.Compare{{Prefix: p.prefix, Target: api.TargetModRevision, Op: api.Less, Number: p.revision + 1}}
+	}
+	return guards
+}
+
+// pruneGuard returns, with -prune, the condition that no key has been created since the comparison.
+func (p *prefixImporter) pruneGuard() []api.Compare {
+	if !p.prune {
+		return nil
+	}
+	return []api.Compare{{Prefix: p.prefix, Target: api.TargetCreateRevision, Op: api.Less, Number: p.revision + 1}}
 }
 
 // apply commits the transactions. The first also requires that the unchanged keys still are, as far as it
@@ -181,11 +248,17 @@ func (p *prefixImporter) apply(ctx context.Context, limits map[string]uint64) er
 	show := cmdline.NewProgress(p.Stderr, "importing", uint64(len(p.writes)), "keys")
 	defer show.End()
 	for i, batch := range p.batches {
-		var also []api.Compare
-		if i == 0 {
-			also = rewrite.ConditionsThatFit(p.unchanged, batch, limits)
+		var revision uint64
+		var err error
+		switch {
+		case p.combined != nil:
+			revision, err = rewrite.Commit(ctx, p.Session, p.combined)
+		case i == 0:
+			also := rewrite.ConditionsThatFit(append(p.pruneGuard(), p.unchanged...), batch, limits)
+			revision, err = rewrite.CommitRewrites(ctx, p.Session, batch, also...)
+		default:
+			revision, err = rewrite.CommitRewrites(ctx, p.Session, batch)
 		}
-		revision, err := rewrite.CommitRewrites(ctx, p.Session, batch, also...)
 		if err != nil {
 			return err
 		}
@@ -270,7 +343,10 @@ func (p *prefixImporter) undo(ctx context.Context, guard string) string {
 		own[w.Key] = w.Want
 	}
 	before := p.written.first - 1
-	others, err := p.changedByOthers(ctx, before, func(d api.Difference) bool { return !rewrite.IsLeased(d) && !satisfies(d.After, own[d.Key]) })
+	others, err := p.changedByOthers(ctx, before, func(d api.Difference) bool {
+		want, written := own[d.Key]
+		return !rewrite.IsLeased(d) && (!written || !rewrite.SameValue(d.After, want))
+	})
 	if err != nil {
 		p.Note("warning: the undo also reverts any change that another client made under the prefix during the import: try it with -dry-run first")
 	} else if len(others) > 0 {
@@ -303,100 +379,4 @@ func (p *prefixImporter) warnOfLeases(writes []rewrite.Change) {
 	if len(keys) > 0 {
 		p.Note("warning: the import removes the lease from %s, and a revert skips keys that had a lease", session.FirstKeyNames(keys))
 	}
-}
-
-// report prints the result. Values may be secrets, so only the table of a dry run has any.
-func (p *prefixImporter) report(undo string) error {
-	p.warnOfLeases(p.writes)
-	p.warnOfIndexedLists()
-	added, changed := []string{}, []string{}
-	for _, w := range p.writes {
-		if w.Now == nil {
-			added = append(added, w.Key)
-		} else {
-			changed = append(changed, w.Key)
-		}
-	}
-	if p.Format == session.FormatJSON {
-		return p.JSON(session.Fields{
-			"stored": len(p.writes), "skipped": p.leased, "dry_run": p.dryRun,
-			"added": len(added), "changed": len(changed), "unchanged": len(p.unchanged),
-			"added_keys": added, "changed_keys": changed, "not_in_file": append([]string{}, p.extra...),
-			"revision": cmp.Or(p.written.last, p.revision), "transactions": len(p.batches), "undo": undo,
-		})
-	}
-	if err := p.list(added, changed); err != nil {
-		return err
-	}
-	text := changeCounts(len(added), len(changed), len(p.unchanged))
-	if p.leased > 0 {
-		text += fmt.Sprintf(", %d with a lease skipped", p.leased)
-	}
-	text = fmt.Sprintf("%s (%s)", session.KeyCount(uint64(len(p.writes))), text)
-	switch {
-	case p.dryRun:
-		return p.Line("would store", text)
-	case p.written.count == 1:
-		text += fmt.Sprintf(", revision %d", p.written.last)
-	case p.written.count > 1:
-		text += fmt.Sprintf(", revisions %d to %d", p.written.first, p.written.last)
-	}
-	if undo != "" {
-		text += "; to undo this, run:\n  " + undo
-	}
-	return p.Line("stored", text)
-}
-
-// warnOfIndexedLists notices a list that the file has as one value, and the prefix as a key for each element.
-func (p *prefixImporter) warnOfIndexedLists() {
-	for _, key := range p.extra {
-		if list, _, indexed := strings.Cut(key+"/", "/0/"); indexed && p.file[list] != nil {
-			p.Note("warning: the list %q is already stored by index, as in %q: to keep that form, import with -format yaml:index or json:index instead", list, key)
-			return
-		}
-	}
-}
-
-// list prints a row for each key that differs. A dry run adds the values, or a diff if a row has no room.
-func (p *prefixImporter) list(added, changed []string) error {
-	if !p.dryRun {
-		return p.Table(slices.Concat(labeledRows("added", added, listedKeys), labeledRows("changed", changed, listedKeys), labeledRows("not in file", p.extra, listedKeys))...)
-	}
-	var rows [][]string
-	var diffs strings.Builder
-	for _, w := range p.writes {
-		label, value := "changed", session.Cell(string(w.Want.Value), cmdline.MaxShown)
-		switch {
-		case w.Now == nil:
-			label = "added"
-		case rewrite.SameValue(w.Now, w.Want):
-			value = "(loses its lease)"
-		case max(len(w.Now.Value), len(w.Want.Value)) > cmdline.MaxShown:
-			value = "(see below)"
-			diffs.WriteString(linediff.UnifiedDiff(w.Key, linediff.Side{Kv: w.Now}, linediff.Side{Kv: w.Want, Source: p.label()}))
-		default:
-			value = session.Cell(string(w.Now.Value), cmdline.MaxShown) + " -> " + value
-		}
-		rows = append(rows, []string{label, session.Cell(w.Key, len(w.Key)), value})
-	}
-	if err := p.Table(append(rows, labeledRows("not in file", p.extra, len(p.extra))...)...); err != nil {
-		return err
-	}
-	_, err := p.Stdout.WriteString(diffs.String())
-	return err
-}
-
-// labeledRows returns a row for each key up to a limit, and one that counts the rest.
-func labeledRows(label string, keys []string, limit int) (rows [][]string) {
-	for _, key := range keys[:min(limit, len(keys))] {
-		rows = append(rows, []string{label, session.Cell(key, len(key))})
-	}
-	if len(keys) > limit {
-		rows = append(rows, []string{label, fmt.Sprintf("(and %d more)", len(keys)-limit)})
-	}
-	return rows
-}
-
-func changeCounts(added, changed, unchanged int) string {
-	return fmt.Sprintf("%d added, %d changed, %d unchanged", added, changed, unchanged)
 }
