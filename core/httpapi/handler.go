@@ -330,6 +330,9 @@ func (w *response) isStreamResult() bool { return w.stream != nil }
 
 func (w *response) WriteHeader(status int) {
 	w.started, w.status = true, status
+	if status >= http.StatusBadRequest && status != http.StatusUnauthorized {
+		delete(w.Header(), "Set-Cookie") // after a failed logout, the browser needs its login to try again
+	}
 	if w.probe != nil {
 		w.probe.end()
 	}

@@ -222,6 +222,12 @@ func (c *clusterCA) isNode(r *http.Request) bool {
 func (c *clusterCA) serve(w http.ResponseWriter, r *http.Request, next http.Handler) {
 	if r.TLS == nil && c.Required() { // the connection was opened at an earlier step
 		w.Header().Set("Connection", "close")
+		if page := httpsPage(r); page != nil {
+			w.Header().Set("Content-Type", htmlType)
+			w.WriteHeader(http.StatusBadRequest)
+			_, _ = w.Write(page) // fails only if the client is gone
+			return
+		}
 		c.refuse(w, httpsRequired(r.Host))
 		return
 	}

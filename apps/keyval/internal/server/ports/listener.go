@@ -1,15 +1,21 @@
 package ports
 
 import (
+	"bufio"
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"html"
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"regexp"
+	"strings"
 	"sync"
 	"time"
 
@@ -326,41 +332,64 @@ func (c *sniffConn) Read(p []byte) (int, error) {
 	if p[0] < 'A' || p[0] > 'Z' {
 		return n, err
 	}
-	host := c.LocalAddr().String()
-	if m := hostHeader.FindSubmatch(p[:n]); m != nil {
-		host = string(m[1])
-	}
-	c.explain(host)
+	c.explain(p[:n])
 	return 0, errPlainHTTP
 }
 
-// plainHost matches a host that is safe to paste into a shell, and hostHeader finds one in a request.
-var (
-	plainHost  = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
-	hostHeader = regexp.MustCompile(`(?i)\nHost: *(\S+)\r\n`)
-)
+// plainHost matches a host that is safe to paste into a shell.
+var plainHost = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
 
 // httpsRequired returns the error for a plain HTTP request to host.
 func httpsRequired(host string) *api.Problem {
-	url := "URL"
+	address := "URL"
 	if plainHost.MatchString(host) {
-		url = "https://" + host
+		address = "https://" + host
 	}
 	return reply.NewProblem(http.StatusBadRequest, reply.CodeHTTPSRequired,
-		"this node requires HTTPS: log in with keyval login "+url+", or put https:// before its address and trust its authority (-ca, curl --cacert); "+
+		"this node requires HTTPS: log in with keyval login "+address+", or put https:// before its address and trust its authority (-ca, curl --cacert); "+
 			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere")
 }
 
-// explain responds in plain HTTP, then drains the connection briefly: closing it with unread data
-// would reset it, and the client would lose the response.
-func (c *sniffConn) explain(host string) {
-	body, err := json.Marshal(httpsRequired(host))
+const htmlType = "text/html; charset=utf-8"
+
+// httpsPage returns the error for a browser that has opened r over plain HTTP, or nil for other clients. It
+// has a link, because a redirect would loop behind a proxy that still forwards plain HTTP.
+func httpsPage(r *http.Request) []byte {
+	if !strings.Contains(r.Header.Get("Accept"), "text/html") || !plainHost.MatchString(r.Host) {
+		return nil
+	}
+	secure := url.URL{Scheme: "https", Host: r.Host, Path: r.URL.Path, RawQuery: r.URL.RawQuery}
+	return fmt.Appendf(nil, `<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>keyval</title>
+<main>
+<h1>This node requires HTTPS</h1>
+<p>Continue at <a href="%[1]s">%[1]s</a>.</p>
+<p>If your browser warns about the certificate, import the cluster's CA. That is usually <code>security/ca.crt</code>, in a node's data directory.</p>
+</main>
+`, html.EscapeString(secure.String()))
+}
+
+// explain responds in plain HTTP to the request that begins with head. It then drains the connection briefly:
+// closing it with unread data would reset it, and the client would lose the response.
+func (c *sniffConn) explain(head []byte) {
+	const maxHeader = 64 << 10
+	_ = c.SetDeadline(time.Now().Add(time.Second))
+	r, err := http.ReadRequest(bufio.NewReader(io.MultiReader(bytes.NewReader(head), io.LimitReader(c.Conn, maxHeader))))
 	if err != nil {
-		return
+		r = new(http.Request)
+	}
+	kind, body := htmlType, httpsPage(r)
+	if body == nil {
+		kind = api.ProblemType
+		if body, err = json.Marshal(httpsRequired(cmp.Or(r.Host, c.LocalAddr().String()))); err != nil {
+			return
+		}
 	}
 	_ = c.SetDeadline(time.Now().Add(time.Second))
 	_, err = fmt.Fprintf(c.Conn, "HTTP/1.1 400 Bad Request\r\n%s: %s\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
-		api.HeaderNode, c.node, api.ProblemType, len(body), body)
+		api.HeaderNode, c.node, kind, len(body), body)
 	if half, ok := c.Conn.(*net.TCPConn); ok && err == nil && half.CloseWrite() == nil {
 		_, _ = io.CopyN(io.Discard, c.Conn, 1<<20)
 	}

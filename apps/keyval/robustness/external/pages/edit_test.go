@@ -23,6 +23,24 @@ func (p *tab) press(key string, code int64) {
 	}
 }
 
+// submitWithEnter presses Enter in the dialog's field for a message, and waits for the result.
+func (p *tab) submitWithEnter() {
+	p.Helper()
+	p.eval("document.querySelector('dialog [name=message]').focus()")
+	p.press("Enter", 13)
+	p.until("the dialog is idle", "!document.querySelector('dialog [type=submit]:disabled')")
+}
+
+// revision is the cluster's revision.
+func revision(t *testing.T, node string) uint64 {
+	t.Helper()
+	var page struct{ Revision uint64 }
+	if err := json.Unmarshal([]byte(ask(t, "GET", node+"/keys?count_only=true", "")), &page); err != nil {
+		t.Fatal(err)
+	}
+	return page.Revision
+}
+
 // value is the value of a key.
 func value(t *testing.T, node, key string) string {
 	t.Helper()
@@ -50,36 +68,41 @@ func TestNewKeyDoesNotOverwrite(t *testing.T) {
 	if first, second := value(t, node, "first"), value(t, node, "second"); first != "1" || second != "2" {
 		t.Errorf("the keys have the values %q and %q, want 1 and 2", first, second)
 	}
-	p.sees("Press Create again to replace its value")
+	p.sees("This key already exists.")
 
 	p.enter("dialog input", strings.Repeat("x", 5000))
 	p.click("Create")
 	p.until("the error is about the key", `/^The key .*keyval settings/.test(document.querySelector('dialog .problem').innerText)`)
 }
 
-// Saving again after a conflict keeps what the other person changed elsewhere in the value.
+// A conflict needs a choice, which a second Enter does not make. Saving then keeps
+// what the other person changed elsewhere in the value.
 func TestConflictKeepsBothChanges(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]
-	for _, test := range []struct{ name, theirs, seen, want string }{
-		{"elsewhere", "a\nb\nc\nd\nTHEIRS", "Your text now has both changes.", "MINE\nb\nc\nd\nTHEIRS"},
-		{"same", "THEIRS\nb\nc\nd\nTHEIRS", "Both changes affect the same lines.", "MINE\nb\nc\nd\nTHEIRS"},
+	for _, test := range []struct{ name, theirs, seen, choice, want string }{
+		{"elsewhere", "a\nb\nc\nd\nTHEIRS", "Your text now has both changes.", "Save both changes", "MINE\nb\nc\nd\nTHEIRS"},
+		{"same", "THEIRS\nb\nc\nd\nTHEIRS", "Both changes affect the same lines.", "Overwrite", "MINE\nb\nc\nd\nTHEIRS"},
 	} {
 		ask(t, "PUT", node+"/key/"+test.name, "a\nb\nc\nd\ne")
 		p := open(t, page(c, 0, "keys/?key="+test.name))
 		p.click("Edit")
 		p.enter("dialog textarea", "MINE\nb\nc\nd\ne")
 		ask(t, "PUT", node+"/key/"+test.name, test.theirs)
-		p.click("Save")
-		p.sees("This key was changed while you were editing it.")
-		p.sees(test.seen)
-		if got := value(t, node, test.name); got != test.theirs {
-			t.Errorf("%s: the first Save stored %q, want that nothing is stored", test.name, got)
+		for range 2 {
+			p.submitWithEnter()
+			p.sees("This key was changed while you were editing it.")
+			p.sees(test.seen)
 		}
-		p.click("Save")
+		p.checkAccess("a conflict")
+		p.picture("conflict " + test.name)
+		if got := value(t, node, test.name); got != test.theirs {
+			t.Errorf("%s: Enter stored %q, want that nothing is stored", test.name, got)
+		}
+		p.click(test.choice)
 		p.until("the dialog is closed", "!document.querySelector('dialog')")
 		if got := value(t, node, test.name); got != test.want {
-			t.Errorf("%s: the second Save stored %q, want %q", test.name, got, test.want)
+			t.Errorf("%s: the choice stored %q, want %q", test.name, got, test.want)
 		}
 	}
 }
@@ -96,10 +119,10 @@ func TestBrokenJSONIsReported(t *testing.T) {
 	if got := value(t, node, "config"); got != `{"pool": 40}` {
 		t.Errorf("the first Save stored %q, want that nothing is stored", got)
 	}
-	p.click("Save")
+	p.click("Save anyway")
 	p.until("the dialog is closed", "!document.querySelector('dialog')")
 	if got := value(t, node, "config"); got != `{"pool": 40` {
-		t.Errorf("the second Save stored %q, want what was typed", got)
+		t.Errorf("Save anyway stored %q, want what was typed", got)
 	}
 }
 
@@ -129,7 +152,9 @@ func TestConflictOfBytes(t *testing.T) {
 	ask(t, "PUT", node+"/key/bytes", "\xff\x03")
 	p.click("Save")
 	p.sees("This key was changed while you were editing it.")
-	p.sees("Save again to replace its value with yours.")
+	p.lacks("lines")
+	p.click("Discard my changes")
+	p.until("the dialog is closed", "!document.querySelector('dialog')")
 }
 
 func TestEscapeKeepsTypedText(t *testing.T) {
@@ -144,6 +169,90 @@ func TestEscapeKeepsTypedText(t *testing.T) {
 	}
 	p.press("Escape", 27)
 	p.until("the second Escape closes the dialog", "!document.querySelector('dialog')")
+}
+
+func TestUnchangedValueIsNotWritten(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	for key, content := range map[string]string{"text": "a\n", "crlf": "a\r\nb", "bom": "\ufeffa", "bytes": "\xff", "broken.json": "{"} {
+		t.Run(key, func(t *testing.T) {
+			ask(t, "PUT", node+"/key/"+key, content)
+			before := revision(t, node)
+			p := open(t, page(c, 0, "keys/?key="+key))
+			p.click("Edit")
+			p.click("Save")
+			p.until("the dialog is closed", "!document.querySelector('dialog')")
+			if got := revision(t, node); got != before {
+				t.Errorf("got revision %d, want %d", got, before)
+			}
+		})
+	}
+}
+
+func TestNewKeyNeedsAName(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	var p *tab
+	for _, prefix := range []string{"shop%2Fcur", "shop%2F"} {
+		p = open(t, page(c, 0, "keys/"+prefix))
+		p.click("New key")
+		for range 2 {
+			p.press("Enter", 13)
+			p.sees("Enter a name for the key.")
+		}
+	}
+	p.enter("dialog textarea", "EUR")
+	p.submitWithEnter()
+	p.sees("Enter a name for the key.")
+	if got := revision(t, node); got != 0 {
+		t.Fatalf("got revision %d, want that nothing is written", got)
+	}
+	p.enter("dialog input", "shop/currency")
+	p.press("Enter", 13)
+	p.until("the dialog is closed", "!document.querySelector('dialog')")
+	if got := value(t, node, "shop/currency"); got != "EUR" {
+		t.Errorf("got %q, want EUR", got)
+	}
+}
+
+func TestNavigationKeepsTypedText(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "PUT", node+"/key/motd", "hello")
+	const leavingAsks = "!dispatchEvent(new Event('beforeunload', {cancelable: true}))"
+	p := open(t, page(c, 0, "cluster"))
+	editThenGoBack := func(text string) {
+		t.Helper()
+		p.eval("location.hash = '#/keys/?key=motd'")
+		p.click("Edit")
+		p.enter("dialog textarea", text)
+		p.eval("history.back()")
+		p.sees("The only member is healthy")
+	}
+	editThenGoBack("hello")
+	p.until("a dialog without changes is closed", "!document.querySelector('dialog')")
+	editThenGoBack("typed")
+	p.until("leaving the page needs a confirmation", leavingAsks)
+	p.click("Save")
+	p.until("nothing is left to lose", "!document.querySelector('dialog') && !("+leavingAsks+")")
+	if got := value(t, node, "motd"); got != "typed" {
+		t.Errorf("got %q, want what was typed", got)
+	}
+}
+
+func TestFocusMovesToTheKey(t *testing.T) {
+	c := start(t, 1)
+	ask(t, "POST", c.Endpoints()[0]+"/key", `{"a":"1","b":"2","c":"3"}`)
+	p := open(t, page(c, 0, "keys"))
+	p.until("the key is listed", button("a"))
+	p.eval(button("a") + ".focus()")
+	p.press("Enter", 13)
+	p.until("the key can be edited", button("Edit"))
+	p.press("Tab", 9)
+	p.press("Tab", 9)
+	if got := p.eval("document.activeElement.innerText"); got != "Edit" {
+		t.Errorf("after two tabs the focus is on %q, want Edit", got)
+	}
 }
 
 // The history has all versions of a large value. The diff of two versions is truncated where a browser

@@ -186,7 +186,7 @@ func TestEdit(t *testing.T) {
 	if got := ask(t, "GET", node+"/key/motd", ""); got != `{"motd":"theirs"}`+"\n" {
 		t.Fatalf("a concurrent change was overwritten: %q", got)
 	}
-	p.click("Save")
+	p.click("Overwrite")
 	p.until("the new value is shown", "!document.querySelector('dialog') && document.querySelector('.content').innerText === 'my change'")
 
 	p.click("Delete") // of the page

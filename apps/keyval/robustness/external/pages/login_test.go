@@ -224,16 +224,78 @@ func TestReplaceUncheckedLogin(t *testing.T) {
 	p.sees("via node1")
 }
 
-// A login at a follower serves reloads, other tabs, writes, watches and downloads. Other ports of the host
-// neither disturb it nor can use it.
-func TestLoginAtFollower(t *testing.T) {
-	leader, _, asRoot := startSecured(t)
-	follower := joinSecured(t, leader, asRoot("token", "join"))
+// addAnna adds an administrator whose password is "correct horse".
+func addAnna(t *testing.T, asRoot func(args ...string) string) {
+	t.Helper()
 	password := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	asRoot("user", "add", "-roles", "root", "-password-file", password, "anna")
+}
+
+func TestTypedTextOutlastsTheLogin(t *testing.T) {
+	address, _, asRoot := startSecured(t)
+	addAnna(t, asRoot)
+	asRoot("put", "motd", "hello")
+	p := open(t, address+"/ui/#/keys/?key=motd")
+	p.logIn("anna", "correct horse")
+	p.click("Edit")
+	p.enter("dialog textarea", "typed")
+	p.eval("import('./api.js').then((api) => api.call('/login', {method: 'DELETE'}))") // as in another tab
+	p.sees("Log in again to save your changes.")
+	p.logIn("anna", "correct horse")
+	p.sees("Your changes are not saved yet.")
+	p.click("Save")
+	p.until("the dialog is closed", "!document.querySelector('dialog')")
+	if got := strings.TrimSpace(asRoot("get", "motd")); got != "typed" {
+		t.Errorf("got %q, want what was typed", got)
+	}
+}
+
+// A logout that the cluster cannot carry out fails, and keeps the login, so that it can be repeated.
+func TestLogoutNeedsAQuorum(t *testing.T) {
+	node, leader, _, asRoot := startSecuredProcess(t)
+	addAnna(t, asRoot)
+	p := open(t, joinSecured(t, leader, asRoot("token", "join"))+"/ui/")
+	p.logIn("anna", "correct horse")
+	node.Kill()
+	p.click("Log out")
+	p.sees("You are not logged out")
+	p.checkAccess("a failed logout")
+	p.picture("failed logout")
+	if got := p.eval("import('./api.js').then((api) => api.call('/login')).then((self) => self.name, String)"); got != "anna" {
+		t.Errorf("the browser's login: got %q, want anna", got)
+	}
+}
+
+// A browser may still have a connection from before the cluster was secured.
+func TestPlainHTTPLinksToHTTPS(t *testing.T) {
+	c := start(t, 1)
+	plain := c.Endpoints()[0]
+	p := open(t, plain+"/ui/")
+	p.sees("Timeline")
+	dir := t.TempDir()
+	if err := command(dir, harness.Program(t), "secure", "-yes", "-login", filepath.Join(dir, "login"), "-endpoints", plain); err != nil {
+		t.Fatal(err)
+	}
+	secure := strings.Replace(plain, "http://", "https://", 1)
+	for _, path := range []string{"/ui/", "/"} {
+		do(p, chromedp.Navigate(plain+path))
+		p.sees("This node requires HTTPS")
+		p.checkAccess("the link to HTTPS")
+		p.until("there is a link", button(secure+path))
+	}
+	do(p, chromedp.Navigate(p.eval("document.querySelector('a').href").(string)))
+	p.sees("Password or token")
+}
+
+// A login at a follower serves reloads, other tabs, writes, watches and downloads. Other ports of the host
+// neither disturb it nor can use it.
+func TestLoginAtFollower(t *testing.T) {
+	leader, _, asRoot := startSecured(t)
+	follower := joinSecured(t, leader, asRoot("token", "join"))
+	addAnna(t, asRoot)
 
 	p := open(t, follower+"/ui/#/cluster")
 	p.logIn("anna", "correct horse")

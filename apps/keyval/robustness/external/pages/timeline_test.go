@@ -402,7 +402,9 @@ func TestRevertPrefix(t *testing.T) {
 	if got := value(t, node, "app/changed"); got != "newer" {
 		t.Errorf("after the conflict the value is %q, want newer", got)
 	}
-	p.confirm()
+	p.confirm() // only repeats the question
+	p.until("the dialog is idle", "document.querySelector('dialog [type=submit]:enabled')")
+	p.click("Revert anyway")
 	p.sees("Reverted 3 keys")
 	if status, _ := askOnce(t, "GET", node+"/key/app/created", ""); status != http.StatusNotFound {
 		t.Errorf("the created key: got %d, want 404", status)
@@ -457,6 +459,37 @@ func TestRevertRevision(t *testing.T) {
 	if got := value(t, node, "shop/db/host"); got != "db1" {
 		t.Errorf("after the conflict the host is %q, want db1", got)
 	}
+}
+
+// The heading of a revision accounts for all its keys, wherever they are listed.
+func TestRevisionShowsAllItsKeys(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	write := func(folder string, n int, others ...string) {
+		t.Helper()
+		for i := range n {
+			others = append(others, fmt.Sprintf("%s/%02d", folder, i))
+		}
+		ask(t, "POST", node+"/key", `{"`+strings.Join(others, `":"v","`)+`":"v"}`)
+	}
+	write("shop", 30, "motd", "zone")
+	p := open(t, page(c, 0, "timeline"))
+	p.emulate(1280, "light")
+	const below = "[...document.querySelectorAll('.groups > .together')].map((li) => li.innerText).join()"
+	p.sees("Revision 1 changed 32 keys at once")
+	p.until("the folder is below the heading", below+".includes('30 changes of 30 keys')")
+
+	write("", 0, "motd")
+	p.until("the key with a later change is named", "/and 1 more key:\\s+motd/.test("+below+")")
+	p.click("1 earlier change")
+	p.sees("one of 32 keys in revision 1")
+
+	write("shop", 25)
+	p.sees("Revision 3 changed 25 keys at once")
+	p.until("a folder with keys of two revisions is below neither", "/25 keys:\\s+shop.00/.test("+below+") && !"+below+".includes('55 changes')")
+	p.sees("and 31 more keys:")
+	p.checkAccess("the keys of a revision")
+	p.picture("many keys of a revision")
 }
 
 func restore(t *testing.T, node, backup string) {

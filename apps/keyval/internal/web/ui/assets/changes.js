@@ -1,62 +1,27 @@
 // @ts-check
 // The keys that changed in a span of time, with their authors, messages and diffs.
-import { sleep } from './api.js'
 import { keyAddress } from './browse.js'
 import { escape, fromText, name, oneLine, shortName, toText } from './bytes.js'
 import { valueDiff } from './diff.js'
 import { el, show } from './dom.js'
-import { actionOf, groupChanges, historyFailure, joinScans, scanChanges, withValues } from './history.js'
-import { stamp } from './period.js'
+import { actionOf, historyFailure, withValues } from './history.js'
 import { canReadAll, canWrite, canWriteAll, permissionList, readableIn } from './permissions.js'
 import { revertChange, revertPrefix } from './revert.js'
 import { revertRevision } from './revertrevision.js'
 import { count, time } from './text.js'
 
 /** @import {Bytes} from './bytes.js' */
+/** @import {Found} from './changesdata.js' */
 /** @import {Change, Group, Moment, Restore, Scan} from './history.js' */
 /** @import {Span} from './period.js' */
 /** @import {Result} from './revert.js' */
-/** @typedef {{scan?: Scan, groups: Group[], failure?: unknown, scanning?: boolean}} Found */
 
 /** Reports whether the events are below the changes, as in the style sheet. The list is then shorter. */
 export const isNarrow = () => matchMedia('(max-width: 900px)').matches
 const pageSize = () => (isNarrow() ? 4 : 10) // groups
 const openDiffs = () => (isNarrow() ? 1 : 3) // shown without a click
 const maxEarlier = 20 // changes listed for one key
-const typingDelay = 200 // ms
-const rescanAfter = 60_000 // ms; until then, only new changes are read
-
-/**
- * Keeps finding the keys that changed in a span, until the signal aborts.
- * @param {Bytes} prefix
- * @param {() => Span & {live?: boolean}} span
- * @param {AbortSignal} signal
- * @param {(found: Found) => void} update
- */
-export async function followChanges(prefix, span, signal, update) {
-  /** @type {Found} */
-  let found = { groups: [] }
-  let scannedAt = 0
-  const progress = (/** @type {Scan} */ scan) => signal.aborted || update({ scan, groups: groupChanges(scan, prefix), scanning: true })
-  await sleep(prefix ? typingDelay : 0, signal)
-  while (!signal.aborted) {
-    const { from, to, live } = span()
-    try {
-      const known = Date.now() - scannedAt < rescanAfter && !found.failure ? found.scan : undefined
-      const bounds = { since: stamp(from), until: live ? undefined : stamp(to), after: known?.revision }
-      const read = await scanChanges(readableIn(prefix), prefix, bounds, signal, found.scan ? undefined : progress)
-      const scan = known ? joinScans(read, known) : read
-      if (!known) scannedAt = Date.now()
-      found = { scan, groups: groupChanges(scan, prefix) }
-    } catch (failure) {
-      found = { ...found, failure }
-    }
-    if (signal.aborted) return
-    update(found)
-    await sleep(2000 + 200 * (found.scan?.requests ?? 0), signal) // long scans are repeated less often
-    while (document.hidden && !signal.aborted) await sleep(1000, signal)
-  }
-}
+const maxNamed = 5 // keys of a revision that are named, although they are listed elsewhere
 
 /**
  * Shows the time, the author and the message of a change.
@@ -154,18 +119,34 @@ export function changeList(panel, timeline, signal) {
   }
 
   /**
-   * Lists groups, with a heading above those whose newest changes are one revision.
-   * @param {Group[]} groups the newest first
+   * Lists groups, with a heading above those whose newest changes are one revision. The heading accounts for all keys
+   * of that revision, also for those that are listed with a later change, in a folder, or on a later page.
+   * @param {Group[]} groups
    */
-  const revisionViews = (groups) => groups.flatMap((group, i) => {
-    const [change] = group.changes
-    const keys = group.keys ? 0 : revisions.get(change.revision)?.length ?? 0
-    const heads = keys > 1 && groups[i - 1]?.changes[0].revision !== change.revision
-    const view = groupView(group, i)
-    view.classList.toggle('together', keys > 1)
-    return heads ? [el('li.revision.row', { 'data-key': `revision ${change.revision}` },
-      el('strong.grow', null, `Revision ${change.revision} changed ${count(keys, 'key')} at once`), together(change)), view] : [view]
+  const revisionViews = (groups) => runsOf(groups).flatMap((run) => {
+    const [change] = run[0].changes
+    const all = revisions.get(change.revision) ?? []
+    const view = (/** @type {Group} */ group) => groupView(group, groups.indexOf(group))
+    const own = (/** @type {Group} */ group) => group.changes.filter((c) => c.revision === change.revision)
+    // A folder may also have keys of other revisions. A busy one keeps to one line.
+    const members = run.filter((g) => !g.keys || (!g.busy && own(g).length === g.keys))
+    if (all.length < 2 || (members.length === 0 && run[0].busy)) return run.map(view)
+    const listed = new Set(members.flatMap(own).map((c) => c.key))
+    const rest = all.map((c) => c.key).filter((key) => !listed.has(key)).sort()
+    const below = [...members.map(view), ...(rest.length > 0 ? [otherKeys(change.revision, rest, members.length > 0)] : [])]
+    for (const item of below) item.classList.add('together')
+    return [
+      el('li.revision.row', { 'data-key': `revision ${change.revision}` },
+        el('strong.grow', null, `Revision ${change.revision} changed ${keysOf(change)} at once`), together(change)),
+      ...below, ...run.filter((g) => !members.includes(g)).map(view)]
   })
+
+  /**
+   * Counts the keys of a change's revision.
+   * @param {Change} change
+   */
+  const keysOf = ({ revision }) =>
+    `${state.found?.scan?.unread.length ? 'at least ' : ''}${count(revisions.get(revision)?.length ?? 0, 'key')}${state.prefix && ' with this prefix'}`
 
   /** @param {Change} change @param {boolean} byDefault whether its diff is shown @param {HTMLElement} [title] */
   const changeView = (change, byDefault, title) => {
@@ -173,7 +154,9 @@ export function changeList(panel, timeline, signal) {
     const open = expanded.get(id) ?? byDefault
     const revertible = canWrite(change.key) && !change.approximate && !(change.before?.lease || change.after?.lease)
     return el('div.change', { 'data-key': title ? 'newest' : id },
-      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change)), toggle(id, open, 'Diff'), !title && together(change),
+      el('div.row', null, el('p.row.what', null, title, actionBadge(change), origin(change),
+        !title && (revisions.get(change.revision)?.length ?? 0) > 1 && el('span.muted', null, `one of ${keysOf(change)} in revision ${change.revision}`)),
+      toggle(id, open, 'Diff'), !title && together(change),
         revertible && (isReverted(change) ? el('span.badge.good', null, 'Reverted')
           : el('button.write', { type: 'button', onclick: () => revertChange(change, reverted((key) => key === change.key)) }, 'Revert'))),
       open && diff(id, change))
@@ -228,6 +211,31 @@ export function changeList(panel, timeline, signal) {
     },
   }
 }
+
+/**
+ * Splits groups into runs whose newest changes are one revision.
+ * @param {Group[]} groups
+ */
+function runsOf(groups) {
+  /** @type {Group[][]} */
+  const runs = []
+  for (const group of groups) {
+    const run = runs.at(-1)
+    if (run?.[0].changes[0].revision === group.changes[0].revision) run.push(group)
+    else runs.push([group])
+  }
+  return runs
+}
+
+/**
+ * Names the keys of a revision that are not listed below its heading.
+ * @param {number} revision
+ * @param {Bytes[]} keys
+ * @param {boolean} more whether others are listed there
+ */
+const otherKeys = (revision, keys, more) => el('li', { 'data-key': `rest ${revision}` }, el('p.row.what', null,
+  el('span.muted', null, `${more ? `and ${count(keys.length, 'more key')}` : count(keys.length, 'key')}:`),
+  keys.slice(0, maxNamed).map((key) => el('a.mono', { href: keyAddress(key) }, shortName(key))), keys.length > maxNamed && '…'))
 
 /** @param {Restore} restore */
 function restoreView(restore) {

@@ -3,11 +3,37 @@ import { messageOf } from './api.js'
 import { el, show } from './dom.js'
 import { sentence } from './text.js'
 
+/** @import {Children} from './dom.js' */
+/**
+ * A question that only its own buttons answer, so that a second Enter or click does not. While it applies, submitting
+ * the form repeats it. Accepting it calls accepted, and submits the form; declining it closes the dialog.
+ * @typedef {{content: () => Children[], accept: string, decline?: string, applies?: () => boolean, accepted?: () => void}} Question
+ */
+
+/** @type {Set<{unsaved: () => boolean, close: () => void, suspend: () => void, resume: () => void}>} those that are open or suspended */
+const dialogs = new Set()
+
+/** Reports whether a dialog has input that is not saved. */
+export const hasUnsavedInput = () => [...dialogs].some((d) => d.unsaved())
+
+/** Closes the dialogs, except those with unsaved input. */
+export function closeDialogs() {
+  for (const d of dialogs) if (!d.unsaved()) d.close()
+}
+
+/** Closes the dialogs, but only hides those with unsaved input. It returns a function that shows them again. */
+export function suspendDialogs() {
+  closeDialogs()
+  const kept = [...dialogs].filter((d) => d.unsaved())
+  for (const d of kept) d.suspend()
+  return () => { for (const d of kept) d.resume() }
+}
+
 /**
  * Opens a dialog with a form, and closes it after a successful submit.
  * @param {string} title
- * @param {(form: {close: () => void, fail: (...content: import('./dom.js').Children[]) => void, allow: (allowed: boolean) => void, closed: AbortSignal}) =>
- *   {body: import('./dom.js').Children[], action: string, danger?: boolean,
+ * @param {(form: {close: () => void, fail: (...content: Children[]) => void, ask: (question: Question) => void, allow: (allowed: boolean) => void, closed: AbortSignal}) =>
+ *   {body: Children[], action: string, danger?: boolean,
  *   submit: (closed: AbortSignal) => Promise<boolean | void>, wide?: boolean, typed?: () => string}} build submit returns false to keep the dialog open;
  *   typed returns the input that closing it would discard; allow enables or disables the action
  */
@@ -15,7 +41,7 @@ export function openDialog(title, build) {
   const dialog = /** @type {HTMLDialogElement} */ (document.createElement('dialog'))
   const problem = el('div.problem', { role: 'alert' })
   const close = () => dialog.close()
-  const fail = (/** @type {import('./dom.js').Children[]} */ ...content) => {
+  const fail = (/** @type {Children[]} */ ...content) => {
     show(problem, el('div.notice.bad', null, ...content))
     dialog.scrollTop = 0
   }
@@ -23,11 +49,25 @@ export function openDialog(title, build) {
   const closed = new AbortController()
   let allowed = true
   const allow = (/** @type {boolean} */ now) => { button.disabled = !(allowed = now) }
-  const { body, action, danger, submit, wide, typed } = build({ close, fail, allow, closed: closed.signal })
+  /** @type {Question | undefined} */
+  let unanswered
+  const ask = (/** @type {Question} */ question) => {
+    unanswered = question
+    const accept = () => {
+      if (button.disabled) return
+      unanswered = undefined
+      question.accepted?.()
+      button.click()
+    }
+    fail(...question.content(), el('p.row', null, el('button', { type: 'button', onclick: accept }, question.accept),
+      question.decline && el('button', { type: 'button', onclick: close }, question.decline)))
+  }
+  const { body, action, danger, submit, wide, typed } = build({ close, fail, ask, allow, closed: closed.signal })
   button.append(action)
   button.classList.toggle('danger', Boolean(danger))
   const onsubmit = async (/** @type {Event} */ event) => {
     event.preventDefault()
+    if (unanswered && (unanswered.applies?.() ?? true)) return ask(unanswered)
     button.disabled = true
     show(problem)
     try {
@@ -42,17 +82,36 @@ export function openDialog(title, build) {
   dialog.setAttribute('aria-labelledby', 'dialog-title')
   dialog.append(el('form', { onsubmit }, el('h2', { id: 'dialog-title' }, title), problem, ...body,
     el('div.actions', null, el('button', { type: 'button', onclick: close }, 'Cancel'), button)))
+  const untouched = typed?.()
+  const handle = {
+    unsaved: () => typed?.() !== untouched,
+    close,
+    suspend() {
+      dialog.remove()
+      dialog.removeAttribute('open') // unlike close, this fires no event
+    },
+    resume() {
+      present()
+      fail(el('strong', null, 'Your changes are not saved yet.'))
+    },
+  }
+  const present = () => {
+    document.body.append(dialog)
+    dialog.showModal()
+  }
+  dialogs.add(handle)
+  addEventListener('beforeunload', (event) => { if (handle.unsaved()) event.preventDefault() }, { signal: closed.signal })
   dialog.addEventListener('close', () => {
+    dialogs.delete(handle)
     closed.abort()
     dialog.remove()
   })
-  let lastTyped = typed?.()
+  let lastTyped = untouched
   dialog.addEventListener('cancel', (event) => { // the user pressed Escape
     if (typed?.() === lastTyped) return
     event.preventDefault()
     lastTyped = typed?.()
     fail(el('strong', null, 'Your changes are not saved.'), el('p', null, 'Press Escape again to discard them.'))
   })
-  document.body.append(dialog)
-  dialog.showModal()
+  present()
 }

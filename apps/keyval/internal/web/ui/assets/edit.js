@@ -10,6 +10,7 @@ import { replace } from './store.js'
 
 /** @typedef {import('./store.js').Item} Item */
 /** @typedef {import('./bytes.js').Bytes} Bytes */
+/** @typedef {import('./dialog.js').Question} Question */
 
 /**
  * Converts a value for editing in a text area, which normalizes line endings.
@@ -48,12 +49,59 @@ export function edit({ item, prefix = '', done }) {
   value.value = form.typed
   const message = messageField()
   const action = item ? 'Save' : 'Create'
-  const again = `Press ${action} again to`
-  let stored = item // the stored value that this dialog last saw
-  /** @type {string | undefined} */
-  let accepted // a text that may be stored although it is not valid JSON
+  const targetKey = () => item?.key ?? fromText(key.value)
+  let stored = item // the version that the user has agreed to replace
+  /** @type {{name?: string, text?: string}} what the user has agreed to store, although it looks like a mistake */
+  const accepted = {}
+  key.setSelectionRange(key.value.length, key.value.length)
 
-  openDialog(item ? `Edit ${shortName(item.key)}` : 'New key', ({ fail }) => ({
+  /** @returns {Question | undefined} */
+  const missingName = () => {
+    const typed = key.value
+    const lacksName = () => key.value === typed && (typed.endsWith('/') || (typed === key.defaultValue && value.value === ''))
+    if (item || typed === accepted.name || !lacksName()) return undefined
+    key.focus()
+    return {
+      content: () => [el('strong', null, 'Enter a name for the key.'), el('p', null, el('code', null, typed), ' is only the prefix. Nothing was written.')],
+      accept: 'Use the prefix as the name', applies: lacksName, accepted: () => { accepted.name = typed },
+    }
+  }
+
+  /** @returns {Question | undefined} */
+  const invalidJSON = () => {
+    const [text, target] = [value.value, targetKey()]
+    const invalid = syntaxError(text, form.typed, target)
+    if (!invalid || text === accepted.text) return undefined
+    return {
+      content: () => [el('strong', null, 'This is not valid JSON.'), el('p', null, `${invalid}. Nothing was written.`)],
+      accept: `${action} anyway`, applies: () => value.value === text && targetKey() === target, accepted: () => { accepted.text = text },
+    }
+  }
+
+  /**
+   * Merges another's change into the text if it can, and shows what writing would then change.
+   * @param {Bytes} target
+   * @param {Item | undefined} before the version that the write expected
+   * @param {Item | undefined} current
+   * @returns {Question}
+   */
+  const conflict = (target, before, current) => {
+    const question = { decline: 'Discard my changes', applies: () => targetKey() === target, accepted: () => { stored = current } }
+    if (!current) return { ...question, content: () => [el('strong', null, 'This key was deleted while you were editing it.')], accept: 'Recreate it' }
+    const [old, theirs] = [before && asTyped(before.value), asTyped(current.value)]
+    const merged = form.read !== fromHex && old?.kind === form.kind && theirs.kind === form.kind && merge(old.typed, value.value, theirs.typed)
+    if (merged) value.value = merged.text
+    const state = !merged ? '' : merged.conflict ? 'Both changes affect the same lines.' : 'Your text now has both changes.'
+    return {
+      ...question,
+      accept: merged && !merged.conflict ? 'Save both changes' : 'Overwrite',
+      content: () => [el('strong', null, before ? 'This key was changed while you were editing it.' : 'This key already exists.'),
+        el('p', null, `Nothing was written. ${state} Diff from the current revision, ${current.revision}:`),
+        valueDiff(current.value, form.read(value.value) ?? '')],
+    }
+  }
+
+  openDialog(item ? `Edit ${shortName(item.key)}` : 'New key', ({ ask }) => ({
     wide: true,
     action,
     body: [!item && el('label.field', null, el('span', null, 'Key'), key), el('label.field', null, el('span', null, form.kind), value), message.field],
@@ -61,48 +109,29 @@ export function edit({ item, prefix = '', done }) {
     submit: async () => {
       const written = form.read(value.value)
       if (written === null) throw new Error('Invalid hexadecimal: each byte needs two digits from 0 to f.')
-      const target = item?.key ?? fromText(key.value)
-      const invalid = syntaxError(value.value, form.typed, target)
-      if (invalid && accepted !== value.value) {
-        accepted = value.value
-        fail(el('strong', null, 'This is not valid JSON.'), el('p', null, `${invalid}. Nothing was written. ${again} store it anyway.`))
-        return false
-      }
-      const result = await replace(target, stored?.key === target ? stored.revision : 0, written, message.text())
-      if (result.done) {
-        announce('Saved')
+      const target = targetKey()
+      const before = stored?.key === target ? stored : undefined
+      if (written === before?.value) {
+        if (message.text()) throw new Error('The value has not changed, so there is no change for your message.')
+        announce('Nothing has changed')
         done(target)
         return true
       }
-      const before = stored?.key === target ? stored : undefined
-      stored = result.item
-      if (!stored) fail(el('strong', null, 'This key was deleted while you were editing it.'), el('p', null, `${again} recreate it.`))
-      else if (!before) conflict(fail, 'This key already exists.', `${again} replace its value with yours.`, stored, written)
-      else {
-        const [old, theirs] = [asTyped(before.value), asTyped(stored.value)]
-        const merged = form.read !== fromHex && old.kind === form.kind && theirs.kind === form.kind && merge(old.typed, value.value, theirs.typed)
-        if (merged) value.value = merged.text
-        const remedy = !merged ? `${again} replace its value with yours.`
-          : merged.conflict ? `Both changes affect the same lines. ${again} keep yours.`
-            : `Your text now has both changes. ${again} store it.`
-        conflict(fail, 'This key was changed while you were editing it.', remedy, stored, form.read(value.value) ?? written)
+      const question = missingName() ?? invalidJSON()
+      if (question) {
+        ask(question)
+        return false
       }
-      return false
+      const result = await replace(target, before?.revision ?? 0, written, message.text())
+      if (!result.done) {
+        ask(conflict(target, before, result.item))
+        return false
+      }
+      announce('Saved')
+      done(target)
+      return true
     },
   }))
-}
-
-/**
- * Shows what saving again would change.
- * @param {(...content: import('./dom.js').Children[]) => void} fail
- * @param {string} title
- * @param {string} remedy
- * @param {Item} stored
- * @param {Bytes} written
- */
-function conflict(fail, title, remedy, stored, written) {
-  fail(el('strong', null, title), el('p', null, `Nothing was written. ${remedy} Diff from the current revision, ${stored.revision}:`),
-    valueDiff(stored.value, written))
 }
 
 /**

@@ -29,7 +29,9 @@ export function open(main) {
       closePanel()
       show(key === null ? valuePanel : usagePanel)
       closePanel = key === null ? showUsage(usagePanel, prefix) : showKey(valuePanel, key, () => listAddress)
-      if (key !== null && valuePanel.getBoundingClientRect().top < 0) scrollTo(0, 0)
+      if (key === null) return
+      valuePanel.querySelector('h2')?.focus({ preventScroll: true })
+      if (valuePanel.getBoundingClientRect().top < 0) scrollTo(0, 0)
     },
     close() {
       closePanel()

@@ -1,6 +1,7 @@
 // @ts-check
 // The login form. A login is a cookie that scripts cannot read, plus its key, which api.js stores.
 import { call, loginRequired, messageOf, Problem, storeLoginKey } from './api.js'
+import { hasUnsavedInput, openDialog } from './dialog.js'
 import { el, show } from './dom.js'
 import { userName } from './permissions.js'
 import { sentence } from './text.js'
@@ -54,10 +55,20 @@ export function showLoginForm(main, done) {
     }
   }
   show(main, el('form.panel.login', { onsubmit, 'data-key': 'login' },
-    el('h1', null, 'Log in'), el('label.field', null, el('span', null, 'Name'), name), el('label.field', null, el('span', null, 'Password or token'), password),
+    el('h1', null, 'Log in'), hasUnsavedInput() && el('p.notice', null, 'Your login has ended. Log in again to save your changes.'),
+    el('label.field', null, el('span', null, 'Name'), name), el('label.field', null, el('span', null, 'Password or token'), password),
     el('p.muted', null, 'A token needs no name. The first one is in ', el('code', null, 'security/root.token'), ', in the data directory of the node that created the cluster.'),
     problem, button))
   name.focus()
+}
+
+async function logOut() {
+  await call('/login', { method: 'DELETE' }).catch((err) => {
+    const nothingToRevoke = err instanceof Problem && (err.status === 401 || err.code === 'no_login') // it has expired, or is a client certificate
+    if (!nothingToRevoke) throw err
+  })
+  storeLoginKey('')
+  location.reload()
 }
 
 /**
@@ -67,10 +78,9 @@ export function showLoginForm(main, done) {
 export function showUser(place, unchecked) {
   if (unchecked) return show(place, el('button.plain', { type: 'button', onclick: () => dispatchEvent(new Event(loginRequired)) }, 'Log in'))
   if (!userName()) return show(place)
-  const logOut = async () => {
-    await call('/login', { method: 'DELETE' }).catch(() => undefined) // the login may have expired, or be a client certificate
-    storeLoginKey('')
-    location.reload()
-  }
-  show(place, el('span.muted', null, userName()), el('button.plain', { type: 'button', onclick: logOut }, 'Log out'))
+  const onclick = () => logOut().catch((err) => openDialog('You are not logged out', ({ fail }) => {
+    fail(`${sentence(messageOf(err))}.`)
+    return { action: 'Try again', body: [el('p', null, 'Your login stays valid until the cluster has revoked it.')], submit: logOut }
+  }))
+  show(place, el('span.muted', null, userName()), el('button.plain', { type: 'button', onclick }, 'Log out'))
 }

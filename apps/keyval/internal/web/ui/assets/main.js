@@ -2,6 +2,7 @@
 // Routes the address's fragment to a view, and shows the cluster's health in all of them.
 import { loginRequired, sleep } from './api.js'
 import { open as openCluster } from './cluster.js'
+import { closeDialogs, suspendDialogs } from './dialog.js'
 import { announce, el, show } from './dom.js'
 import { hasLeader, isLoginUnchecked, monitor } from './health.js'
 import { open as openKeys } from './keys.js'
@@ -85,7 +86,7 @@ async function start() {
 }
 
 addEventListener('hashchange', () => {
-  for (const dialog of document.querySelectorAll('dialog')) dialog.close()
+  closeDialogs()
   if (view) route()
 })
 addEventListener(loginRequired, () => {
@@ -97,6 +98,10 @@ addEventListener(loginRequired, () => {
   document.title = 'Log in · keyval'
   show(byId('self'))
   show(byId('context'))
-  showLoginForm(main, start)
+  const resume = suspendDialogs()
+  showLoginForm(main, () => {
+    void start()
+    resume()
+  })
 })
 void start()

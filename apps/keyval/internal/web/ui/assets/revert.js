@@ -59,7 +59,7 @@ function confirmRevert(title, text, keys, target, done) {
   const message = messageField()
   /** @type {Plan} */
   let plan
-  openDialog(title, ({ fail, allow, closed }) => {
+  openDialog(title, ({ ask, allow, closed }) => {
     const check = async () => {
       allow(false)
       try {
@@ -81,8 +81,11 @@ function confirmRevert(title, text, keys, target, done) {
       } catch (err) {
         if (!(err instanceof Problem) || err.status !== 409) throw err
         const changed = err.code === 'changed' && err.keyCount > 0
-        fail(el('strong', null, changed ? 'These keys have changed since the preview:' : `${sentence(err.message)}.`), keyList(err),
-          el('p', null, 'Nothing was written. The preview below is now up to date.'))
+        ask({
+          content: () => [el('strong', null, changed ? 'These keys have changed since the preview:' : `${sentence(err.message)}.`), keyList(err),
+            el('p', null, 'Nothing was written. The preview below is now up to date.')],
+          accept: 'Revert anyway',
+        })
         await check()
         return false
       }

@@ -1,10 +1,10 @@
 // @ts-check
 // Keeps the data of the timeline view up to date.
 import { call, sleep } from './api.js'
-import { followChanges } from './changes.js'
+import { followChanges } from './changesdata.js'
 import { day, hour, periodOf, second, stamp } from './period.js'
 
-/** @import {Found} from './changes.js' */
+/** @import {Found} from './changesdata.js' */
 /** @import {Health} from './health.js' */
 /** @import {Timeline} from './incidents.js' */
 /** @import {Place, Span} from './period.js' */

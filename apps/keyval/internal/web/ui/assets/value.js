@@ -127,7 +127,7 @@ function view(key, back, state, draw) {
 function header(key, back, item) {
   return el('header', null,
     el('a.back', { href: back }, '← Keys'),
-    el('h2.grow', { id: 'key' }, name(key)),
+    el('h2.grow', { id: 'key', tabindex: '-1' }, name(key)),
     copyButton('Copy key', () => toText(key) ?? name(key)),
     item && (canWrite(key) ? [
       el('button.write', { type: 'button', onclick: () => edit({ item, done: () => {} }) }, 'Edit'),
