@@ -298,7 +298,7 @@ func TestRangeStopsRetryingWhenCanceled(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	ctx, leave := context.WithCancel(withCaller(t.Context(), n.server.anonymous))
 	times := 0
-	s := &Server{Config: n.server.Config, node: alwaysCompacted{n.Node, func() {
+	s := &Server{service: n.server.service, Config: n.server.Config, node: alwaysCompacted{n.Node, func() {
 		if times++; times == 3 {
 			leave()
 		}
