@@ -27,9 +27,10 @@ const (
 	// maxFollowers is how many later writes to a key are sent one by one behind a delayed write. Those after them
 	// are sent together, as usual. Otherwise the queue of a busy key would never end.
 	maxFollowers = 16
-	// Beyond maxPlaces, a queue sends the writes that arrived within concurrentWithin together, because each
-	// place costs a commit. No client gives up that soon.
+	// Each place in a queue costs a commit. A queue that exceeds maxPlaces, or still exists maxDrain after its first
+	// write has ended, sends the writes that arrived within concurrentWithin together. No client gives up that soon.
 	maxPlaces        = 128
+	maxDrain         = time.Second
 	concurrentWithin = 50 * time.Millisecond
 )
 
@@ -52,14 +53,26 @@ type turn struct {
 	changes iter.Seq[fsm.Range]
 
 	// These are guarded by order.mu.
-	arrived time.Time     // or when the first of the turns that are sent with it did
+	arrived time.Time     // or when the first of the turns that are concurrent with it did
 	place   *list.Element // in order.open; nil if the turn is delayed
 	behind  []*turn       // the delayed turns before it
-	after   []*turn       // those that must end before it is sent
+	after   []*turn       // the last turns before it that are not concurrent with it
+	queue   *queue        // nil unless it is delayed, or behind a delayed turn
 	depth   int           // how many turns stand between it and one that an election has delayed, plus one
 	length  int           // of the queue before it
 	keys    []string
 	done    chan struct{} // of a delayed turn; closed once it and those before it have ended
+}
+
+// A queue is shared by the turns that follow each other.
+type queue struct {
+	hurried chan struct{} // closed once concurrent turns no longer wait for each other
+	hurry   func()        // closes it
+}
+
+func newQueue() *queue {
+	hurried := make(chan struct{})
+	return &queue{hurried, sync.OnceFunc(func() { close(hurried) })}
 }
 
 // arrive returns the turn of a write. The caller must end it.
@@ -106,9 +119,12 @@ func (o *writeOrder) conflicts(t *turn) []*turn {
 // follow puts t behind delayed turns.
 func (t *turn) follow(behind []*turn) {
 	after, arrived := map[*turn]bool{}, t.arrived
+	t.length, t.queue = 0, nil
 	for _, earlier := range behind {
-		t.length = max(t.length, earlier.length+1)
-		if earlier.length < maxPlaces || arrived.Sub(earlier.arrived) >= concurrentWithin {
+		if earlier.length >= t.length {
+			t.length, t.queue = earlier.length+1, earlier.queue
+		}
+		if arrived.Sub(earlier.arrived) >= concurrentWithin {
 			after[earlier] = true
 			continue
 		}
@@ -120,12 +136,18 @@ func (t *turn) follow(behind []*turn) {
 		}
 	}
 	t.behind, t.after = behind, slices.Collect(maps.Keys(after))
+	if t.length >= maxPlaces {
+		t.queue.hurry()
+	}
 }
 
 // enqueue makes later writes to the keys of t follow it.
 func (o *writeOrder) enqueue(t *turn) {
 	if o.keys == nil {
 		o.keys, o.ranges = map[string]*turn{}, map[*turn][]fsm.Range{}
+	}
+	if t.queue == nil {
+		t.queue = newQueue()
 	}
 	t.done = make(chan struct{})
 	for r := range t.changes {
@@ -169,11 +191,23 @@ func (t *turn) await(ctx context.Context, term uint64, leader string) error {
 		o.term, o.leader = max(term, o.term), leader
 		o.delayAll()
 	}
-	after := t.after
+	behind, after, q := t.behind, t.after, t.queue
 	o.mu.Unlock()
-	for _, earlier := range after {
+	if len(behind) == 0 {
+		return nil
+	}
+	if err := awaitTurns(ctx, after, nil); err != nil {
+		return err
+	}
+	return awaitTurns(ctx, behind, q.hurried)
+}
+
+// awaitTurns waits until the turns have ended, or skip is closed.
+func awaitTurns(ctx context.Context, turns []*turn, skip <-chan struct{}) error {
+	for _, t := range turns {
 		select {
-		case <-earlier.done:
+		case <-t.done:
+		case <-skip:
 		case <-ctx.Done():
 			return errDelayed
 		}
@@ -189,6 +223,9 @@ func (t *turn) end() {
 	if t.place != nil {
 		o.open.Remove(t.place)
 		return
+	}
+	if len(t.behind) == 0 {
+		time.AfterFunc(maxDrain, t.queue.hurry)
 	}
 	go t.release(t.behind)
 }

@@ -15,7 +15,7 @@ import (
 // mustWait reports whether an attempt of t, in a term and to a leader, has to wait.
 func mustWait(t *turn, term uint64, leader string) bool {
 	synctest.Wait() // for the turns that have ended
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
 	return t.await(ctx, term, leader) != nil
 }
@@ -110,35 +110,54 @@ func TestQueueOfBusyKeyEnds(t *testing.T) {
 	})
 }
 
-// An election may delay hundreds of writes to one key, and they must not need a commit each.
-func TestLongQueueSendsConcurrentWritesTogether(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, arrive := settledOrder()
-		var turns []*turn
-		for range 500 {
-			turns = append(turns, arrive(fsm.Single("a")))
-		}
-		time.Sleep(concurrentWithin)
-		later := arrive(fsm.Single("a"))
-		later.delay()
-		for _, turn := range turns[:maxPlaces] {
-			turn.end()
-		}
-		rest := turns[maxPlaces:]
-		for i, turn := range slices.Backward(rest) {
-			if mustWait(turn, 1, "n1") {
-				t.Errorf("write %d of those that arrived together waits", i)
-			}
-			if !mustWait(later, 1, "n1") {
-				t.Errorf("a later write overtakes write %d", i)
-			}
-			turn.end()
-		}
-		if mustWait(later, 1, "n1") {
-			t.Error("the later write waits after all others have ended")
-		}
-		later.end()
-	})
+// An election may delay hundreds of writes to one key, and a commit may be slow. They must not need one each.
+func TestQueueSendsConcurrentWritesTogether(t *testing.T) {
+	for name, c := range map[string]struct {
+		writes          int
+		election, drain time.Duration
+		want            bool
+	}{
+		"short":         {maxPlaces - 1, 0, maxDrain / 2, false},
+		"long election": {10, 2 * maxDrain, 0, false},
+		"long":          {500, 0, 0, true},
+		"slow":          {10, 0, maxDrain, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, arrive := settledOrder()
+				var turns []*turn
+				for range c.writes {
+					turns = append(turns, arrive(fsm.Single("a")))
+				}
+				time.Sleep(concurrentWithin)
+				later := arrive(fsm.Single("a"))
+				other, nextOther := arrive(fsm.Single("b")), arrive(fsm.Single("b"))
+				later.delay()
+				time.Sleep(c.election)
+				turns[0].end()
+				time.Sleep(c.drain)
+
+				if got := !mustWait(turns[len(turns)-1], 1, "n1"); got != c.want {
+					t.Errorf("the writes that arrived together are sent together: %t, want %t", got, c.want)
+				}
+				if !mustWait(nextOther, 1, "n1") {
+					t.Error("the queue of another key has lost its order")
+				}
+				for i, turn := range slices.Backward(turns[1:]) {
+					if !mustWait(later, 1, "n1") {
+						t.Errorf("a later write overtakes write %d", i+1)
+					}
+					turn.end()
+				}
+				if mustWait(later, 1, "n1") {
+					t.Error("the later write waits after all others have ended")
+				}
+				for _, turn := range []*turn{later, other, nextOther} {
+					turn.end()
+				}
+			})
+		})
+	}
 }
 
 func TestChangesOf(t *testing.T) {
