@@ -529,12 +529,14 @@ func TestSelection(t *testing.T) {
 	p.until("the period has left the present", "location.hash.includes('end=') && !"+button("Now")+".disabled")
 	p.click("Now")
 	p.sees("motd")
-	p.until("the events are loaded", "document.querySelector('.events').innerText.includes('node0 started')")
+	const showsStart = "document.querySelector('.events')?.innerText.includes('node0 started')"
+	p.until("the events are loaded", showsStart)
 	p.eval("document.querySelector('.brush').focus()")
 	p.press("Home", 36)
 	p.sees("Clear selection")
+	p.until("a time without events is selected", "!"+showsStart)
 	p.press("PageDown", 34)
-	p.until("the next event is selected", "document.querySelector('.events')?.innerText.includes('node0 started') && "+firstChange+".startsWith('motd')")
+	p.until("the next event is selected", showsStart)
 	p.press("Escape", 27)
 	p.sees("the whole period")
 }
