@@ -1,8 +1,8 @@
 #!/bin/sh
 # backup.sh DIR [KEEP] writes a backup to DIR and keeps the newest KEEP backups of the same cluster, 14
 # by default. The command in COPY is run with the new file's name, to copy it elsewhere. Nothing is
-# deleted unless both succeed, and never a backup of another cluster. keyval finds the cluster through
-# KEYVAL_ENDPOINTS and KEYVAL_TOKEN, or a login.
+# deleted unless both succeed, and never a backup of another cluster. KEYVAL_ENDPOINTS names the cluster,
+# and KEYVAL_TOKEN or a login gives access.
 set -eu
 keep=${2:-14}
 case ${1:+$keep} in '' | *[!0-9]*)

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
@@ -253,6 +254,11 @@ func (p program) certRotate(ctx context.Context, dir string, o *certFlags) error
 	f, err := securityFolder("rotate", dir)
 	if err != nil {
 		return err
+	}
+	if !o.endpoints.Given() {
+		if err := cmp.Or(p.CheckVariables(), session.CheckEndpointsVariable(p.Process)); err != nil {
+			return err
+		}
 	}
 	peers := membership.New(slog.New(slog.DiscardHandler))
 	if peers.HTTP, err = f.Client(); err != nil {

@@ -26,8 +26,8 @@ const helpExamples = `
   keyval get greeting -endpoints :11001
 `
 
-const helpTail = `Commands act on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on that of your latest login, otherwise on
-localhost:11000; keyval whoami shows which. Flags take one dash or two, and go before or after the command and its
+const helpTail = `Commands act on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on
+localhost:11000. Flags take one dash or two, and go before or after the command and its
 arguments; -- ends them. A TIME is in seconds unless it has a unit, as in 500ms or 90d.
 `
 

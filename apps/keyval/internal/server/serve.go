@@ -256,6 +256,9 @@ func (s *server) fail(err error) {
 
 // logReady announces that the node is serving.
 func (s *server) logReady(stdout io.Writer) {
+	if dir, err := filepath.Abs(s.cfg.Dir); err == nil && !s.cfg.InMemory() {
+		s.log.Info("using the data directory", "dir", dir)
+	}
 	url := s.security.URL()
 	if s.cfg.Ready != "" {
 		s.log.Info(s.cfg.Ready, "node", s.id.nodeID, "url", url, "raft_addr", s.cfg.peerRaftAddr(), "log_store", s.id.logStore)
@@ -285,9 +288,6 @@ func (s *server) rejoinAdvice() string {
 // backends, then the data directory, and the cluster last. They are closed in reverse.
 func (s *server) open(ctx context.Context) error {
 	s.started = time.Now()
-	if dir, err := filepath.Abs(s.cfg.Dir); err == nil && !s.cfg.InMemory() {
-		s.log.Info("starting", "dir", dir)
-	}
 	loaded := extendStart()
 	err := inOrder(ctx,
 		s.warnOfForgottenAddrs,

@@ -100,7 +100,7 @@ func TestJSONLog(t *testing.T) {
 			}
 			seen[event.Msg], seen["from "+event.From] = true, true
 		}
-		if !seen["stopping"] || !seen["from raft"] {
+		if !seen["using the data directory"] || !seen["stopping"] || !seen["from raft"] {
 			t.Errorf("%s did not log what was expected: %v", n.id, seen)
 		}
 	}

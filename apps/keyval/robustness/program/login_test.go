@@ -88,44 +88,33 @@ func TestLogin(t *testing.T) {
 	o.does(2, "ann is no longer logged in", "get", "-login", kept, "app/1")
 }
 
-// A user with two clusters is told when later commands act on the other one.
-func TestLoginWarnsOfOtherCluster(t *testing.T) {
+// A user with two clusters is told how to reach the other one, and a logout does not switch to it.
+func TestLoginsToTwoClusters(t *testing.T) {
 	t.Parallel()
 	o, other := startOwn(t, 1), startOwn(t, 1)
 	other.dir = o.dir // the same user
 	here, there := o.nodes[0].haddr, other.nodes[0].haddr
-	check := func(variable, want string, args ...string) {
+	check := func(variable string, code int, export string, args ...string) {
 		t.Helper()
 		got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_ENDPOINTS=" + variable}, args...).result(t)
-		if warned := strings.Contains(got.stderr, " act on "); got.code != 0 || warned != (want != "") || !strings.Contains(got.stderr, want) {
-			t.Errorf("KEYVAL_ENDPOINTS=%s keyval %s: got %+v, want the warning %q", variable, strings.Join(args, " "), got, want)
+		_, line, _ := strings.Cut(got.stderr, "export KEYVAL_ENDPOINTS=")
+		if line, _, _ = strings.Cut(line, "\n"); got.code != code || line != export {
+			t.Errorf("KEYVAL_ENDPOINTS=%s keyval %s: got %+v, want exit code %d and the export of %q", variable, strings.Join(args, " "), got, code, export)
 		}
 	}
-	logInToBoth := func() {
-		other.logIn(other.nodes[0])
-		o.logIn(o.nodes[0])
-	}
+	other.logIn(other.nodes[0])
+	o.logIn(o.nodes[0])
+	login := []string{"login", "-token-file", filepath.Join(o.dir, "root.token"), here}
+	check(there, 0, "https://"+here, login...)
+	check(here, 0, "", login...)
+	check(here, 0, "", "logout")
+	check(here, 2, "", "logout")
+	check("", 2, "", "put", "k", "v")
+	check(there, 0, "", "put", "k", "v")
 
-	logInToBoth()
-	login := []string{"login", "-token-file", filepath.Join(o.dir, "root.token"), "-endpoints", here}
-	overridden := "act on " + there + " until you unset KEYVAL_ENDPOINTS"
-	check(there, overridden, login...)
-	check(here, "", login...)
-	check("", "", login...)
-
-	check("", "now act on https://"+there, "logout")
-	check("", "", "logout")
-	logInToBoth()
-	check("", "", "logout", "-endpoints", there)
-	logInToBoth()
-	check(here, "", "logout")
-	logInToBoth()
-	if got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_TOKEN=" + o.root.String()}, "logout").result(t); strings.Contains(got.stderr, " act on ") {
-		t.Errorf("logout with KEYVAL_TOKEN, which overrides all logins: %+v", got)
-	}
-	logInToBoth()
-	check("", "now act on https://"+there, "secure", "-off")
-	check(there, overridden, "secure", "-endpoints", here)
+	check(here, 0, "", login...)
+	check("https://"+here, 0, "http://"+here, "secure", "-off")
+	check(there, 0, "https://"+here, "secure", "-endpoints", here)
 }
 
 // A login at one member is valid for any other members, in the form that keyval members prints.
@@ -158,7 +147,9 @@ func TestLoginOutlivesFirstNode(t *testing.T) {
 		return nil
 	})
 	kill9(first)
-	o.does(0, "v", "get", timeout, "k")
+	if got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_ENDPOINTS=" + first.haddr}, "get", timeout, "k").result(t); got.stdout != "v" {
+		t.Errorf("with only the first node's address: got %+v", got)
+	}
 
 	elsewhere := t.TempDir() // another operator's home
 	for _, args := range [][]string{

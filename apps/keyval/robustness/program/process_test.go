@@ -2,12 +2,14 @@ package program_test
 
 import (
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
+	"github.com/forkbikash/keyval/client"
 )
 
 const (
@@ -36,8 +38,24 @@ func launchAs(t *testing.T, user *syscall.SysProcAttr, program, dir string, env 
 
 func newCommand(program, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := harness.Command(program, args...)
-	cmd.Dir, cmd.Env = dir, env
+	cmd.Dir, cmd.Env = dir, append(exported(env), env...)
 	return cmd
+}
+
+// exported returns the variable that keyval login has told the user of env to export, if any.
+func exported(env []string) []string {
+	for _, variable := range env {
+		home, ok := strings.CutPrefix(variable, "HOME=")
+		if !ok {
+			continue
+		}
+		for _, config := range []string{".config", "Library/Application Support"} {
+			if l, err := client.ReadLogin(filepath.Join(home, config, "keyval", "login.json")); err == nil {
+				return []string{"KEYVAL_ENDPOINTS=" + strings.Join(l.Endpoints, ",")}
+			}
+		}
+	}
+	return env[:0:0] // nil inherits the environment
 }
 
 func startProcess(t *testing.T, cmd *exec.Cmd) *process {

@@ -26,7 +26,7 @@ func boot(t *testing.T, count int) *session {
 		t.Skip("it boots machines with systemd: run make systemd-check")
 	}
 	t.Parallel()
-	s := &session{t: t, root: root(t), home: t.TempDir(), leases: leases{}, machines: map[string]string{}}
+	s := &session{t: t, root: root(t), home: t.TempDir(), leases: leases{}, exported: map[string]string{}, machines: map[string]string{}}
 	s.env = []string{"HOME=/root", "PATH=/usr/sbin:/usr/bin"}
 	var stderr strings.Builder
 	cmd := exec.Command("bash", "tools/scripts/machines.sh", "bin/debian", s.home, strconv.Itoa(count))

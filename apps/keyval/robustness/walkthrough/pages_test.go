@@ -20,6 +20,7 @@ func TestCommandLine(t *testing.T) {
 	// The page's last sections assume a cluster and users like those of docs/secure.md.
 	const secured = "192.168.0.31"
 	s.do(secured, "keyval -secure -id node1 -haddr 192.168.0.31:11000 -raddr 192.168.0.31:12000 ~/node")
+	s.do(secured, "export KEYVAL_ENDPOINTS=https://192.168.0.31:11000")
 	s.do(secured, "keyval login -token-file ~/node/security/root.token https://192.168.0.31:11000", "logged in to https://192.168.0.31:11000 as root")
 	s.do(secured, "keyval role add shop-writer")
 	s.do(secured, "keyval role grant-permission shop-writer readwrite -prefix shop/", "role shop-writer may readwrite shop/*")

@@ -29,6 +29,7 @@ func TestRecovery(t *testing.T) {
 	const (
 		rareCases   = "docs/reference/recovery.md"
 		archiver    = "192.168.0.4"
+		export      = "export KEYVAL_ENDPOINTS=https://192.168.0.1:11000,https://192.168.0.2:11000,https://192.168.0.3:11000"
 		logIn       = "keyval login -token-file ~/frontend.token https://192.168.0.1:11000"
 		countVoters = "keyval members | grep -cE '^node. +(leader|voter) '"
 	)
@@ -41,6 +42,7 @@ func TestRecovery(t *testing.T) {
 	s.do(node1, "scp /var/lib/keyval/security/root.token "+archiver+":")
 	s.do(node1, "keyval settings quota_bytes", "...1073741824...")
 	s.do(node1, "scp ~/frontend.token "+program+":")
+	s.do(program, export)
 	s.do(program, logIn)
 	s.do(node1, "cat /var/lib/keyval-backup/keyval-*.backup > ~/last-night.backup")
 	s.do(node1, "scp ~/last-night.backup "+program+":")
@@ -56,6 +58,7 @@ func TestRecovery(t *testing.T) {
 	// The survivor misses a write and a revocation, which the archive gets.
 	s.do(node1, "scp /var/lib/keyval/security/root.token "+node2+":")
 	s.do(node1, "systemctl stop keyval")
+	s.do(node2, export)
 	s.do(node2, "keyval login -token-file ~/root.token https://192.168.0.2:11000")
 	s.do(node2, "keyval user delete -timeout 60s prometheus")
 	s.do(node2, "keyval put shop/shipping 4.90")

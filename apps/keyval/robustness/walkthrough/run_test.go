@@ -92,6 +92,9 @@ func (s *session) run(c command) error {
 		return s.awaitEnd(m[1], m[2] == "crashes")
 	case c.text == addToPath: // the session's PATH already has the directory of go install
 		return nil
+	case verb == "export" && strings.HasPrefix(rest, "KEYVAL_ENDPOINTS="):
+		s.exported[c.machine] = s.net.real(rest)
+		return nil
 	case verb == "git":
 		return s.checkClone(c.text)
 	case strings.HasPrefix(c.text, "keyval archive run "):

@@ -43,6 +43,8 @@ type session struct {
 	env   []string // every command's environment, apart from HOME
 	nodes []*process
 
+	exported map[string]string // each machine's KEYVAL_ENDPOINTS, as NAME=VALUE
+
 	leases leases
 	// machines has the process id of each machine's systemd, by address. If it is nil, the machines are
 	// only home directories and loopback addresses.
@@ -54,7 +56,7 @@ func newSession(t *testing.T) *session {
 	for _, tool := range []string{"bash", "curl", "make", "go"} {
 		harness.NeedProgram(t, tool)
 	}
-	s := &session{t: t, root: root(t), home: t.TempDir(), net: newSubnet(t), leases: leases{}}
+	s := &session{t: t, root: root(t), home: t.TempDir(), net: newSubnet(t), leases: leases{}, exported: map[string]string{}}
 	s.env = s.environment()
 	t.Cleanup(s.end)
 	return s
@@ -192,8 +194,9 @@ func (s *session) localShell(ctx context.Context, c command) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "bash", "-c", s.net.real(s.leases.real(c.text)))
 	cmd.Dir = s.root
 	cmd.Env = append(slices.Clip(s.env), "HOME="+s.homeOf(c.machine))
-	if c.machine != "" { // there the default is unchanged, and a login applies
-		cmd.Env = append(cmd.Env, "KEYVAL_ENDPOINTS=", "XDG_CONFIG_HOME=", "NAME="+nameOf(c.machine), "IP="+s.net.real(c.machine))
+	if c.machine != "" { // there the default is unchanged
+		cmd.Env = slices.DeleteFunc(cmd.Env, func(v string) bool { return strings.HasPrefix(v, "KEYVAL_ENDPOINTS=") })
+		cmd.Env = append(cmd.Env, "XDG_CONFIG_HOME=", "NAME="+nameOf(c.machine), "IP="+s.net.real(c.machine))
 	}
 	return cmd
 }
@@ -217,6 +220,9 @@ func (s *session) shell(ctx context.Context, c command) *exec.Cmd {
 		shell = s.machineShell
 	}
 	cmd := shell(ctx, c)
+	if variable := s.exported[c.machine]; variable != "" {
+		cmd.Env = append(cmd.Env, variable)
+	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second

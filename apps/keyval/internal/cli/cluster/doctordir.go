@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
@@ -15,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
+	"github.com/forkbikash/keyval/client"
 )
 
 // A dirCluster is what a data directory says about its node's cluster. The zero value means that it has
@@ -54,18 +56,18 @@ func schemeOf(dir string, f ports.Files) string {
 }
 
 // examineCluster examines the cluster of dir, or any at the endpoints if dir has none. Unless the user has
-// chosen the endpoints, it asks at the addresses in dir first, and then at those of the login.
+// chosen the endpoints, it asks at the addresses in dir first, and then at those of the login for its cluster.
 func examineCluster(ctx context.Context, s *session.Session, dir string, own dirCluster, chosen bool) (*doctor.Examination, error) {
 	if own.id == "" || chosen || len(own.endpoints) == 0 {
 		return examineEndpoints(ctx, s, dir, own.id)
 	}
-	usual := s.Endpoints
 	s.Endpoints = own.endpoints
 	x, err := examineEndpoints(ctx, s, dir, own.id)
-	if len(s.Logins) == 0 || err == nil && x.Cluster.ClusterID != "" {
+	login := slices.IndexFunc(s.Logins, func(l client.Login) bool { return l.ClusterID == own.id })
+	if login < 0 || err == nil && x.Cluster.ClusterID != "" {
 		return x, err
 	}
-	s.Endpoints = usual
+	s.Endpoints = s.Logins[login].Endpoints
 	if other, err := examineEndpoints(ctx, s, dir, own.id); err == nil && other.Cluster.ClusterID != "" {
 		return other, nil
 	}

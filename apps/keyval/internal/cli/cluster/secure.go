@@ -110,7 +110,7 @@ func secure(ctx context.Context, s *session.Session, prepare, yes bool) error {
 		if err != nil {
 			return err
 		}
-		users.WarnIfOverridden(s, l)
+		s.NoteExport(l.Endpoints)
 		if as, err = users.ConnectAs(s, l); err != nil {
 			return err
 		}
@@ -207,8 +207,9 @@ func unsecure(ctx context.Context, s *session.Session, prepare, yes bool) error 
 	if _, err := advanceTo(ctx, s, c, api.EncryptionOff); err != nil {
 		return err
 	}
-	s.Login = nil
-	if l := logins.Find(s.Logins, s.Endpoints); l != nil {
+	s.NoteExport(plain)
+	l := s.SavedLogin()
+	if s.Login = nil; l != nil {
 		if err := users.RemoveLogin(s, *l); err != nil {
 			return err
 		}

@@ -82,14 +82,10 @@ var noLeaderCodes = []string{"no_leader", "not_leader", "leader_unreachable", "r
 // the error for the user.
 func (s *Session) adviseOnRead(ctx context.Context, cmd *cmdline.Command, asked, reported error) error {
 	level := cmd.Flag("-consistency")
-	given := func(name string) bool {
-		f := cmd.Flag(name)
-		return f != nil && f.Given()
-	}
-	if level == nil || cmd.Name == "bench" || given("-min-revision") || !errors.Is(asked, client.ErrUnavailable) {
+	if level == nil || cmd.Name == "bench" || given(cmd, "-min-revision") || !errors.Is(asked, client.ErrUnavailable) {
 		return reported
 	}
-	stale := level.String() == node.ReadStale.String() || given("-stale") || given("-max-stale")
+	stale := readsStale(cmd)
 	probe := client.Linearizable()
 	if stale {
 		probe = client.Stale(0)
@@ -104,6 +100,17 @@ func (s *Session) adviseOnRead(ctx context.Context, cmd *cmdline.Command, asked,
 		return reported
 	}
 	return WithHint(reported, hint)
+}
+
+func given(cmd *cmdline.Command, name string) bool {
+	f := cmd.Flag(name)
+	return f != nil && f.Given()
+}
+
+// readsStale reports whether the flags ask for a node's local state.
+func readsStale(cmd *cmdline.Command) bool {
+	level := cmd.Flag("-consistency")
+	return level != nil && level.String() == node.ReadStale.String() || given(cmd, "-stale") || given(cmd, "-max-stale")
 }
 
 // answersSmallRead reports whether a small read at the given level succeeds.

@@ -78,7 +78,7 @@ func (s *Session) AsUser(ctx context.Context, user, passwordFile string, run fun
 	return err
 }
 
-// useLogins loads the saved logins and, without -endpoints, selects the cluster of the latest one.
+// useLogins loads the saved logins. Only a file that the user has named selects a cluster.
 // A client certificate also identifies the user, and takes precedence over logins.
 func (s *Session) useLogins(ctx context.Context, cmd *cmdline.Command) (err error) {
 	named := cmd.Flag("-endpoints")
@@ -103,16 +103,17 @@ func (s *Session) useLogins(ctx context.Context, cmd *cmdline.Command) (err erro
 		s.Logins = nil
 		return nil
 	}
-	for _, f := range []*cmdline.Setting{named, cmd.Flag("-compare")} {
-		if f == nil || !f.Chosen() {
-			continue
-		}
+	if f := cmd.Flag("-compare"); f != nil && f.Chosen() {
 		if err := s.preferHTTPS(ctx, f); err != nil {
 			return err
 		}
 	}
-	if !named.Chosen() && !s.skipLogin {
+	switch {
+	case s.skipLogin:
+	case s.LoginFile != "" && !named.Chosen():
 		s.Endpoints = s.Logins[0].Endpoints
+	default:
+		return s.preferHTTPS(ctx, named)
 	}
 	return nil
 }
@@ -146,10 +147,25 @@ func (s *Session) preferHTTPS(ctx context.Context, f *cmdline.Setting) error {
 	if list == f.String() || Endpoints(&known)(list) != nil {
 		return nil
 	}
-	if logins.Find(s.Logins, known) == nil && s.loginByCertificate(ctx, known) == nil {
+	switch {
+	case logins.Find(s.Logins, known) == nil:
+		if s.loginByCertificate(ctx, known) == nil {
+			return nil
+		}
+	case f.String() == f.Default && servesPlain(ctx, known[0]): // the login is for an earlier node, or a tunnel
 		return nil
 	}
 	return f.Parse(list)
+}
+
+// servesPlain reports whether the server at an https:// URL answers without TLS. It sends no request.
+func servesPlain(ctx context.Context, endpoint string) bool {
+	d := newNodeDialer(UnverifiedRoute(nil), func(error) {})
+	conn, err := d.dialTLS(ctx, "tcp", strings.TrimPrefix(endpoint, "https://"))
+	if err == nil {
+		_ = conn.Close() // nothing was written
+	}
+	return errors.As(err, new(tls.RecordHeaderError))
 }
 
 // Route returns the route to a cluster. It attaches a token only if that cluster issued it.

@@ -11,8 +11,9 @@ Exit codes: 0 success, 1 failure, 2 usage error, 3 key or lease not found, or co
 `
 
 const connectionAbout = `
-A command acts on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on that of your latest login,
-otherwise on localhost:11000. keyval whoami shows the cluster and the user.
+A command acts on the cluster in -endpoints or KEYVAL_ENDPOINTS, otherwise on localhost:11000.
+A saved login supplies the credentials for that cluster, and its other members unless you pass -endpoints or
+ask for a stale read. keyval whoami shows the cluster and the user.
 
 In CI or cron, set KEYVAL_TOKEN to the output of keyval token add. It replaces the saved logins, and
 addresses then default to https://. It is never sent in plain text to another host. If it is set but

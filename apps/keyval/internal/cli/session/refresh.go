@@ -59,7 +59,7 @@ func firstMembers(ctx context.Context, c *client.Client, n int) api.Cluster {
 // describes reports whether l is the login for a cluster that has accepted it at the given endpoints.
 // keyval recover changes a cluster's id, but not its CA. At other endpoints, that may be a copy.
 func describes(l client.Login, clusterID string, endpoints []string) bool {
-	return clusterID == l.ClusterID || l.Authority != "" && slices.Equal(endpoints, l.Endpoints)
+	return clusterID == l.ClusterID || l.Authority != "" && overlap(endpoints, l.Endpoints)
 }
 
 // WithMembers returns l with the members that are reachable from here, and without former members.

@@ -49,7 +49,7 @@ func (s *Session) Command(name string, args ...string) string {
 	return strings.Join(words, " ")
 }
 
-// EndpointsFlag names the cluster, even if a login chose it: a later login would choose another.
+// EndpointsFlag names the cluster, even if it is the default: another terminal may have another.
 func (s *Session) EndpointsFlag() string {
 	return "-endpoints " + shellword.Quote(strings.Join(s.Endpoints, ","))
 }

@@ -114,7 +114,7 @@ func (s *Session) ConnectionSettings() []*cmdline.Setting {
 	all := []*cmdline.Setting{
 		{
 			Name: "endpoints", Arg: "ADDR,...",
-			Usage: "HTTP addresses of some or all nodes of the cluster", Default: defaultEndpoint, Shown: "those of your latest login, or " + defaultEndpoint,
+			Usage: "HTTP addresses of some or all nodes of the cluster", Default: defaultEndpoint,
 			Parse: Endpoints(&s.Endpoints),
 		},
 		{
@@ -126,13 +126,20 @@ func (s *Session) ConnectionSettings() []*cmdline.Setting {
 	all = append(all, s.TLS.Settings()...)
 	return append(all, &cmdline.Setting{
 		Name: "login", Arg: "FILE", Shown: "in your configuration directory",
-		Usage: "file of logins saved by keyval login",
+		Usage: "file of logins saved by keyval login; without -endpoints, the latest in it chooses the cluster",
 		Parse: cmdline.Text(&s.LoginFile, cmdline.CheckFile),
 	})
 }
 
 // runAction connects, runs a, and explains its error.
 func (s *Session) runAction(ctx context.Context, p cmdline.Process, cmd *cmdline.Command, a Action) (err error) {
+	offline := a.Offline != nil && a.Offline()
+	usesEndpoints := !offline && (!s.skipLogin || cmd.Name == "login" && len(s.Args) == 0)
+	if usesEndpoints && !given(cmd, "-endpoints") {
+		if err := CheckEndpointsVariable(p); err != nil {
+			return err
+		}
+	}
 	if err := s.readCredentials(ctx, p, cmd); err != nil {
 		return err
 	}
@@ -165,13 +172,17 @@ func (s *Session) runAction(ctx context.Context, p cmdline.Process, cmd *cmdline
 	if !to.fromEnv {
 		s.Login = to.Login
 	}
+	if !offline {
+		s.Endpoints = s.withOtherMembers(ctx, to)
+		to.Endpoints = s.Endpoints
+	}
 	if s.Client, err = s.Connect(to); err != nil {
 		return cmdline.Usagef("%s", Cause(err))
 	}
 	defer s.Close()
 	s.Stdin = interruptible(ctx, p.Stdin)
 	s.Questions = p.Ask(s.Stdin)
-	if a.Offline == nil || !a.Offline() {
+	if !offline {
 		err = s.checkKeys(ctx, cmd)
 	}
 	if err == nil {
@@ -183,7 +194,7 @@ func (s *Session) runAction(ctx context.Context, p cmdline.Process, cmd *cmdline
 		}
 		err = s.unauthorized(cmd, to, err)
 	}
-	err = s.adviseOnRead(ctx, cmd, err, Failure(ctx, err))
+	err = s.suggestLogins(ctx, s.adviseOnRead(ctx, cmd, err, Failure(ctx, err)))
 	switch err = cmp.Or(err, s.Stdout.Flush()); {
 	case err == nil:
 		s.refreshLogin(ctx, a.ChecksMembers, func(clusterID string) bool { return describes(*s.Login, clusterID, s.Endpoints) })

@@ -238,7 +238,7 @@ func passwdCommand() *cmdline.Command {
 
 // logInAgain saves a new login if the password change revoked the current one.
 func logInAgain(ctx context.Context, s *session.Session, name, password string) error {
-	l := logins.Find(s.Logins, s.Endpoints)
+	l := s.SavedLogin()
 	if l == nil {
 		return nil
 	}

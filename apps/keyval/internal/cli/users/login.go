@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -20,8 +19,8 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
-const loginAbout = `Prompts for a user name and password, and saves a token instead of them. Later commands connect to
-this cluster as this user, and keep the list of its members current. Without a terminal, the name and password are read from standard input,
+const loginAbout = `Prompts for a user name and password, and saves a token instead of them. Later commands for
+this cluster use it. The login does not choose their cluster: set KEYVAL_ENDPOINTS, unless a node is on localhost:11000. Without a terminal, the name and password are read from standard input,
 one per line.
 
 Before any secret is sent, the nodes must prove that they belong to the cluster. They are verified
@@ -65,7 +64,7 @@ func loginCommand() *cmdline.Command {
 				Name: "ttl", Arg: "TIME", NoEnv: true, Usage: "how long the login is valid", Shown: "30 days",
 				Parse: cmdline.Duration(&f.ttl, time.Second, 10*365*24*time.Hour),
 			},
-			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to, the default first", Parse: cmdline.Bool(&f.list)},
+			{Name: "list", NoEnv: true, Usage: "list the clusters that you are logged in to", Parse: cmdline.Bool(&f.list)},
 		},
 	}, session.Action{
 		SkipLogin: true,
@@ -130,20 +129,9 @@ func logIn(ctx context.Context, s *session.Session, f *loginFlags) error {
 	if err := keepLogin(ctx, s, l); err != nil {
 		return err
 	}
-	WarnIfOverridden(s, l)
-	return printLogin(s, l)
-}
-
-// WarnIfOverridden warns if the environment sends later commands elsewhere than the new login l would.
-func WarnIfOverridden(s *session.Session, l client.Login) {
-	text := s.Getenv(cmdline.EndpointsVariable)
-	var named []string
-	if text == "" || session.Endpoints(&named)(session.OverHTTPS(text)) != nil {
-		return
-	}
-	if !slices.ContainsFunc(named, func(e string) bool { return slices.Contains(l.Endpoints, e) }) {
-		s.Note("warning: other commands act on %s until you unset %s", text, cmdline.EndpointsVariable)
-	}
+	err = cmp.Or(printLogin(s, l), s.Stdout.Flush())
+	s.NoteExport(l.Endpoints)
+	return err
 }
 
 // keepLogin saves l in place of earlier logins to the same cluster, and revokes their tokens.
@@ -160,14 +148,14 @@ func keepLogin(ctx context.Context, s *session.Session, l client.Login) error {
 	return nil
 }
 
-// RemoveLogin removes the saved login l. It warns if that makes another cluster the default.
+// RemoveLogin removes the saved login l. It warns if a named file then chooses another cluster.
 func RemoveLogin(s *session.Session, l client.Login) error {
 	if err := logins.Remove(s.LoginFile, l); err != nil {
 		return err
 	}
 	overridden := s.Getenv(cmdline.EndpointsVariable) != "" || s.Getenv(cmdline.TokenVariable) != ""
-	if len(s.Logins) > 1 && s.Logins[0].Token == l.Token && !overridden {
-		s.Note("warning: commands without -endpoints now act on %s, where you are still logged in", s.Logins[1].Endpoints[0])
+	if s.LoginFile != "" && len(s.Logins) > 1 && s.Logins[0].Token == l.Token && !overridden {
+		s.Note("warning: commands with this login file now act on %s, where you are still logged in", s.Logins[1].Endpoints[0])
 	}
 	return nil
 }
@@ -272,7 +260,7 @@ func newLoginView(l client.Login) loginView {
 	return loginView{l.User, l.Endpoints, l.ClusterID, l.Ends}
 }
 
-// listLogins prints the saved logins. The first is the default without -endpoints.
+// listLogins prints the saved logins.
 func listLogins(s *session.Session) error {
 	all, err := client.ReadLogins(s.LoginFile)
 	if err != nil {
@@ -305,13 +293,13 @@ func date(t *time.Time) string {
 func logoutCommand() *cmdline.Command {
 	return session.Define(&cmdline.Command{
 		Name: "logout", Summary: "log out and revoke the login's token",
-		About: cmdline.Prose("Logs out of the cluster in -endpoints, or of the default cluster. A token that was passed\n" +
+		About: cmdline.Prose("Logs out of the cluster in -endpoints or KEYVAL_ENDPOINTS, or on localhost:11000. A token that was passed\n" +
 			"with -token-file stays valid: revoke it with keyval token revoke.\n"),
 	}, session.Action{
 		Run: func(ctx context.Context, s *session.Session) error {
-			l := logins.Find(s.Logins, s.Endpoints)
+			l := s.SavedLogin()
 			if l == nil {
-				return cmdline.Usagef("not logged in to that cluster: see keyval login -list")
+				return cmdline.Usagef("not logged in to %s: keyval login -list shows your logins, and -endpoints chooses one", s.DescribeCluster(""))
 			}
 			s.Login = nil
 			ended := end(ctx, s, *l)
