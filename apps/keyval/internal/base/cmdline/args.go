@@ -126,6 +126,8 @@ func (c *Call) checkArgs(args []string) ([]string, error) {
 	switch {
 	case len(args) > 0 && args[0] == "" && strings.Trim(words[0], "[]") == "KEY":
 		return nil, Usagef("KEY is an empty string: a key must have at least one byte")
+	case len(args) > 0 && args[0] == "" && slices.Contains([]string{"NAME", "ID", "FILE", "DIR"}, strings.Trim(words[0], "[]")):
+		return nil, Usagef("%s is an empty string: is a variable not set?", strings.Trim(words[0], "[]"))
 	case len(args) < needed:
 		return nil, Usagef("%s needs %s: use keyval %s [flags] %s", c.Command.Name, words[len(args)], c.Command.Name, c.Command.Args)
 	case len(args) > len(words) && !repeated:

@@ -161,6 +161,9 @@ func parseSettings(args []string) (changed api.Settings, err error) {
 		if err != nil {
 			return changed, cmdline.Usagef("%s=%s: %w", name, text, err)
 		}
+		if earlier, repeated := values[name]; repeated && earlier != value {
+			return changed, cmdline.Usagef("%s is given twice, with different values: give it once", name)
+		}
 		values[name] = value
 	}
 	text, err := json.Marshal(values)
