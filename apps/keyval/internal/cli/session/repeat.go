@@ -24,7 +24,7 @@ func GivenFlags(cmd *cmdline.Command, except ...string) (words []string) {
 // those from the environment, which may have been set for this command alone.
 func (s *Session) ConnectionFlags(cmd *cmdline.Command) (words []string) {
 	if !cmd.Flag("-endpoints").Chosen() {
-		words = append(words, s.EndpointsFlag())
+		words = append(words, strings.Replace(s.EndpointsFlag(), "http://"+defaultEndpoint, defaultEndpoint, 1))
 	}
 	for _, setting := range new(Session).ConnectionSettings() {
 		if f := cmd.Flag("-" + setting.Name); f.Chosen() {
