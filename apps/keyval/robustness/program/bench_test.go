@@ -8,6 +8,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // keyval bench measures a cluster and leaves no keys in it. To compare log stores and sizes, it
@@ -36,7 +38,7 @@ func TestBench(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
-			r := runIn(t, dir, append([]string{"bench", "-o=json", "-duration=3s", "-keys=100", "-clients=8"}, c.args...)...)
+			r := runIn(t, dir, harness.Override(append([]string{"bench", "-o=json", "-duration=3s", "-keys=100", "-clients=8"}, c.args...))...)
 			if r.code != 0 || r.stderr != "" {
 				t.Fatalf("exit code %d: %s", r.code, r.stderr)
 			}

@@ -30,7 +30,7 @@ func StartCluster(t testing.TB, nodes int, flags ...string) *fleet.Cluster {
 	return c
 }
 
-// Override returns a node's flags without those that a later one repeats, which keyval would refuse.
+// Override returns flags without those that a later one repeats, which keyval would refuse.
 func Override(flags []string) (kept []string) {
 	name := func(word string) string {
 		name, _, _ := strings.Cut(word, "=")
