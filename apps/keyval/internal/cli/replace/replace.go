@@ -100,7 +100,7 @@ func (g *Gate) Inspects(ctx context.Context) bool { return g.Asks() || g.Saves(c
 func (g *Gate) Check(ctx context.Context, r *Replacement) error {
 	checked, err := g.Fits(ctx, r.Backup.Bytes, r.Backup.ExpandedBytes, r.Options)
 	if err != nil {
-		return explainRefusal(err, r.Backup.Bytes)
+		return explainRefusal(g.Session, err, r.Backup.Bytes)
 	}
 	for _, w := range checked.Warnings {
 		g.Note("warning: %s", w)
@@ -273,14 +273,14 @@ func (g *Gate) Replace(ctx context.Context, r *Replacement, backup io.Reader, re
 		return 0, cmdline.ExitError{Code: session.ExitUnknown, Err: fmt.Errorf(
 			"the cluster received all the data, but did not confirm that it replaced its state: %s; %s", session.Cause(err), remedy)}
 	}
-	return revision, explainRefusal(err, r.Backup.Bytes)
+	return revision, explainRefusal(g.Session, err, r.Backup.Bytes)
 }
 
 // explainRefusal rewords the cluster's refusal of a backup. Its size is 0 if unknown.
-func explainRefusal(err error, size int64) error {
+func explainRefusal(s *session.Session, err error, size int64) error {
 	switch {
 	case HasCode(err, "quota_exceeded") && size > 0:
-		return errExceedsQuota(size)
+		return errExceedsQuota(s, size)
 	case HasCode(err, "no_root"):
 		return ErrNotRootInBackup
 	}

@@ -123,10 +123,10 @@ func NoteIfExceeded(s *session.Session, source string, q fsm.Quota, used fsm.Usa
 }
 
 // errExceedsQuota explains that an upload does not fit the cluster's current quota.
-func errExceedsQuota(size int64) error {
+func errExceedsQuota(s *session.Session, size int64) error {
 	const mebibyte = 1 << 20
-	return fmt.Errorf("the backup has %d bytes, which exceeds the cluster's quota; nothing was changed: raise it first, as with keyval settings quota_bytes=%s",
-		size, bytesize.Exact((size+mebibyte-1)/mebibyte*mebibyte))
+	return fmt.Errorf("the backup has %d bytes, which exceeds the cluster's quota; nothing was changed: raise it first, as with %s",
+		size, s.Command("settings quota_bytes="+bytesize.Exact((size+mebibyte-1)/mebibyte*mebibyte)))
 }
 
 // ErrAccessNeedsRoot returns the refusal of a command that would replace the users.

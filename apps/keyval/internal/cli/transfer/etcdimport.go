@@ -262,7 +262,7 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 // noteLimits warns if the longest value or the size of the data exceeds the settings.
 func (i *etcdImport) noteLimits(settings *pb.Settings, longest, size uint64) {
 	if longest > settings.GetMaxValueBytes() {
-		i.Note("the longest value has %d bytes, but new values are limited to %d: run keyval settings max_value_bytes=%d to allow rewriting it", longest, settings.GetMaxValueBytes(), longest)
+		i.Note("the longest value has %d bytes, but new values are limited to %d: run %s to allow rewriting it", longest, settings.GetMaxValueBytes(), i.Command(fmt.Sprint("settings max_value_bytes=", longest)))
 	}
 	// The cluster compares only the compressed upload with its quota.
 	if quota := settings.GetQuotaBytes(); quota != 0 && size > quota {

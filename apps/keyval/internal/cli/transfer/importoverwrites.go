@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -86,7 +87,7 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 		i.Note("only the first %d keys were compared with the cluster's", comparedKeys)
 	}
 	if first > 1 && (len(changed) > 0 || i.hashes.more) {
-		i.Note("to get an earlier value back, run keyval revert KEY -to r%d; to keep files apart, import each with a -prefix", first-1)
+		i.Note("to get an earlier value back, run %s; to keep files apart, import each with a -prefix", i.Command(fmt.Sprint("revert KEY -to r", first-1)))
 	}
 }
 
