@@ -20,18 +20,22 @@ import (
 // and still sends the first write to the next leader. It must not land after the second.
 //
 // So when the leader changes or an attempt finds none, all open writes count as delayed. A write is not sent until
-// the delayed writes that arrived before it and may change the same keys have ended. Writes to other keys do not
-// wait, and outside an election a write only enters and leaves a list.
+// the delayed writes that arrived before it and may change the same keys have ended. Its own client may give up
+// meanwhile, so it counts as delayed too. Writes to other keys do not wait, and outside an election a write only
+// enters and leaves a list.
+//
+// Each place in such a queue costs a commit, so that of a busy key would never end. A long or slow queue therefore
+// hurries: it sends the writes that arrived at almost the same time together, and ends once it has caught up.
 
 const (
-	// maxFollowers is how many later writes to a key are sent one by one behind a delayed write. Those after them
-	// are sent together, as usual. Otherwise the queue of a busy key would never end.
-	maxFollowers = 16
-	// Each place in a queue costs a commit. A queue that exceeds maxPlaces, or still exists maxDrain after its first
-	// write has ended, sends the writes that arrived within concurrentWithin together. No client gives up that soon.
-	maxPlaces        = 128
-	maxDrain         = time.Second
+	// A queue hurries if it exceeds maxPlaces, or still exists maxDrain after its first write has ended.
+	maxPlaces = 128
+	maxDrain  = time.Second
+	// Writes that arrive within concurrentWithin are concurrent. No client gives up that soon.
 	concurrentWithin = 50 * time.Millisecond
+	// If commits take longer than that, a queue catches up only because the interval grows, to the time since
+	// the election divided by catchUpDivisor.
+	catchUpDivisor = 16
 )
 
 var errDelayed = fmt.Errorf("%w: an earlier write to the same keys is still waiting for one", node.ErrNoLeader)
@@ -42,6 +46,7 @@ type writeOrder struct {
 	term   uint64    // of the last attempt
 	leader string    // to which a write was last forwarded
 	open   list.List // of the turns that are not delayed, in the order of their arrival
+	failed time.Time // when the open turns were last delayed
 
 	keys   map[string]*turn      // the last delayed turn of each key
 	ranges map[*turn][]fsm.Range // the delayed turns that change ranges
@@ -58,7 +63,6 @@ type turn struct {
 	behind  []*turn       // the delayed turns before it
 	after   []*turn       // the last turns before it that are not concurrent with it
 	queue   *queue        // nil unless it is delayed, or behind a delayed turn
-	depth   int           // how many turns stand between it and one that an election has delayed, plus one
 	length  int           // of the queue before it
 	keys    []string
 	done    chan struct{} // of a delayed turn; closed once it and those before it have ended
@@ -83,15 +87,26 @@ func (o *writeOrder) arrive(changes iter.Seq[fsm.Range]) *turn {
 	if len(o.keys)+len(o.ranges) > 0 {
 		t.follow(o.conflicts(t))
 	}
-	for _, earlier := range t.behind {
-		t.depth = max(t.depth, earlier.depth+1)
-	}
-	if 0 < t.depth && t.depth <= maxFollowers {
+	if slices.ContainsFunc(t.behind, func(earlier *turn) bool { return !earlier.hasCaughtUp() }) {
 		o.enqueue(t)
 	} else {
 		t.place = o.open.PushBack(t)
 	}
 	return t
+}
+
+// hasCaughtUp reports whether the queue of a delayed turn hurries, and has reached that turn.
+func (t *turn) hasCaughtUp() bool {
+	return isClosed(t.queue.hurried) && !slices.ContainsFunc(t.after, func(earlier *turn) bool { return !isClosed(earlier.done) })
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
 }
 
 // conflicts returns the delayed turns that t must follow. They in turn follow any others.
@@ -119,12 +134,13 @@ func (o *writeOrder) conflicts(t *turn) []*turn {
 // follow puts t behind delayed turns.
 func (t *turn) follow(behind []*turn) {
 	after, arrived := map[*turn]bool{}, t.arrived
+	within := max(concurrentWithin, arrived.Sub(t.order.failed)/catchUpDivisor)
 	t.length, t.queue = 0, nil
 	for _, earlier := range behind {
 		if earlier.length >= t.length {
 			t.length, t.queue = earlier.length+1, earlier.queue
 		}
-		if arrived.Sub(earlier.arrived) >= concurrentWithin {
+		if arrived.Sub(earlier.arrived) >= within {
 			after[earlier] = true
 			continue
 		}
@@ -161,9 +177,10 @@ func (o *writeOrder) enqueue(t *turn) {
 
 // delayAll marks all open writes as delayed.
 func (o *writeOrder) delayAll() {
+	o.failed = time.Now()
 	for o.open.Len() > 0 {
 		t := o.open.Remove(o.open.Front()).(*turn)
-		t.place, t.depth = nil, 0
+		t.place = nil
 		t.follow(o.conflicts(t))
 		o.enqueue(t)
 	}
@@ -187,19 +204,21 @@ func (t *turn) await(ctx context.Context, term uint64, leader string) error {
 	}
 	o := t.order
 	o.mu.Lock()
+	defer o.mu.Unlock()
 	if leader = cmp.Or(leader, o.leader); term > o.term || leader != o.leader {
 		o.term, o.leader = max(term, o.term), leader
 		o.delayAll()
 	}
-	behind, after, q := t.behind, t.after, t.queue
-	o.mu.Unlock()
-	if len(behind) == 0 {
-		return nil
+	for len(t.behind) > 0 {
+		place, behind, after, q := t.place, t.behind, t.after, t.queue
+		o.mu.Unlock()
+		err := cmp.Or(awaitTurns(ctx, after, nil), awaitTurns(ctx, behind, q.hurried))
+		o.mu.Lock()
+		if err != nil || t.place == place { // otherwise it was delayed meanwhile, and may follow other turns now
+			return err
+		}
 	}
-	if err := awaitTurns(ctx, after, nil); err != nil {
-		return err
-	}
-	return awaitTurns(ctx, behind, q.hurried)
+	return nil
 }
 
 // awaitTurns waits until the turns have ended, or skip is closed.

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,25 +89,76 @@ func TestWriteThatGivesUpKeepsItsPlace(t *testing.T) {
 	})
 }
 
-// Later writes keep their order too, but a busy key soon takes concurrent writes again.
-func TestQueueOfBusyKeyEnds(t *testing.T) {
+// Behind a busy key's queue, later writes wait so long that their clients may give up too. They keep their order,
+// and the queue ends although commits are slower than the writes arrive.
+func TestQueueOfBusyKey(t *testing.T) {
+	const (
+		interval = 10 * time.Millisecond
+		election = time.Second
+		timeout  = 500 * time.Millisecond // of a client
+	)
+	for _, commit := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 100 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			o, arrive := settledOrder()
+			began := time.Now()
+			sent := make([]time.Duration, 2000)
+			var writes sync.WaitGroup
+			for i := range sent {
+				turn := arrive(fsm.Single("a"))
+				writes.Go(func() {
+					defer turn.end()
+					time.Sleep(election - time.Since(began))
+					if err := turn.await(t.Context(), 2, "n2"); err != nil {
+						t.Error(err)
+					}
+					sent[i] = time.Since(began)
+					time.Sleep(commit)
+				})
+				time.Sleep(interval)
+			}
+			if o.mu.Lock(); len(o.keys) > 0 {
+				t.Errorf("commits of %v: the queue has not ended", commit)
+			}
+			o.mu.Unlock()
+			writes.Wait()
+			for i, next := range sent[timeout/interval:] {
+				if next < sent[i]+commit {
+					t.Fatalf("commits of %v: write %d is sent at %v, and its client's next at %v", commit, i, sent[i], next)
+				}
+			}
+			if last := len(sent) - 1; sent[last] != time.Duration(last)*interval {
+				t.Errorf("commits of %v: the last write has waited until %v", commit, sent[last])
+			}
+		})
+	}
+}
+
+// Writes that wait for the end of a queue without joining it get their places at the next election.
+func TestElectionAtEndOfQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, arrive := settledOrder()
-		turns := []*turn{arrive(fsm.Single("a"))}
-		turns[0].delay()
-		for range 2 * maxFollowers {
-			turns = append(turns, arrive(fsm.Single("a")))
+		key := fsm.Single("a")
+		last := arrive(key)
+		last.delay()
+		last.queue.hurry()
+		time.Sleep(concurrentWithin)
+		first := arrive(key)
+		time.Sleep(concurrentWithin)
+		second := arrive(key)
+		sent := make(chan struct{})
+		go func() {
+			defer close(sent)
+			_ = second.await(t.Context(), 1, "n1")
+		}()
+		synctest.Wait()
+		last.delay()
+		last.end()
+		if synctest.Wait(); isClosed(sent) {
+			t.Error("the second write overtakes the first")
 		}
-		for i, turn := range turns {
-			last := turns[len(turns)-1]
-			if got, want := mustWait(last, 1, "n1"), i <= maxFollowers; got != want {
-				t.Errorf("after %d writes have ended, the last waits: %t, want %t", i, got, want)
-			}
-			if i < maxFollowers && !mustWait(turns[i+1], 1, "n1") {
-				t.Errorf("write %d overtakes write %d", i+1, i)
-			}
-			turn.end()
-		}
+		first.end()
+		<-sent
+		second.end()
 	})
 }
 
