@@ -242,7 +242,8 @@ func logInAgain(ctx context.Context, s *session.Session, name, password string) 
 	if l == nil {
 		return nil
 	}
-	if _, err := s.Self(ctx); !errors.Is(err, client.ErrUnauthorized) {
+	// Unlike Self, this read is linearizable, so a follower knows of the revocation.
+	if _, err := s.Tokens(ctx, false); !errors.Is(err, client.ErrUnauthorized) {
 		return nil
 	}
 	again := *l
