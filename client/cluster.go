@@ -34,7 +34,7 @@ func (c *Client) status(ctx context.Context, e *endpoint, within time.Duration) 
 	return s, err
 }
 
-// Settings returns the cluster-wide settings as seen by any one node. All fields are set.
+// Settings returns the cluster-wide settings. All fields are set.
 func (c *Client) Settings(ctx context.Context) (s api.Settings, err error) {
 	err = c.getJSON(ctx, "/settings", &s)
 	return s, err
