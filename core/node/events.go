@@ -249,10 +249,11 @@ func changesSetup(c *pb.Command) bool {
 // that state had.
 func (r *replica) reportChange(l *raft.Log, commands []*pb.Command, state *fsm.State, before Setup) {
 	now := r.state.Load()
-	if now.Revision() == 0 && !slices.ContainsFunc(commands, func(c *pb.Command) bool { return changesSetup(c) && !c.GetConfigure().GetAsDefaults() }) {
-		return // the defaults of a new cluster are no change
-	}
 	c := Change{Index: l.Index, Term: l.Term, At: l.AppendedAt, Restored: now != state, Before: before, After: setupOf(now)}
+	chooses := func(c *pb.Command) bool { return c.GetConfigure() != nil && !c.GetConfigure().GetAsDefaults() }
+	if now.Revision() == 0 && !c.Restored && !slices.ContainsFunc(commands, chooses) {
+		c.Before.Settings = c.After.Settings // the defaults of a new cluster are no change
+	}
 	c.User = commands[slices.IndexFunc(commands, changesSetup)].GetUser()
 	if slices.ContainsFunc(commands, func(other *pb.Command) bool { return changesSetup(other) && other.GetUser() != c.User }) {
 		c.User = 0
