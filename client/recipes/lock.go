@@ -235,8 +235,9 @@ func awaitDeletion(ctx context.Context, c *client.Client, key string, after uint
 // holder's at revision after.
 func (l *Lock) watchKey(after uint64) {
 	for l.held.Err() == nil {
+		var ended error
 		for e, err := range l.client.Watch(l.held, client.Key(l.key), client.AfterRevision(after)) {
-			if err != nil {
+			if ended = err; err != nil {
 				break // the history is gone, or the cluster was restored
 			}
 			if e.Type == api.EventDelete {
@@ -245,14 +246,18 @@ func (l *Lock) watchKey(after uint64) {
 				l.check(e.KeyValue)
 			}
 		}
-		after = l.recheck(after)
+		after = l.recheck(after, ended)
 	}
 }
 
 // recheck checks the key's current state and returns its revision, or after if the read fails.
-func (l *Lock) recheck(after uint64) uint64 {
+// Ended is the error of the key's watch.
+func (l *Lock) recheck(after uint64, ended error) uint64 {
 	for page, err := range l.client.List(l.held, client.Key(l.key), client.KeysOnly(), client.Linearizable()) {
 		if err == nil {
+			if len(page.Items) == 0 && errors.Is(ended, client.ErrReplaced) { // as the lease's next renewal would say
+				l.watch.end(fmt.Errorf("%w: %w: %w", client.ErrLeaseLost, &deletedError{l.key, time.Now()}, ended))
+			}
 			l.check(page.Items...)
 			return page.Revision
 		}
