@@ -91,8 +91,8 @@ func (m *matrix) checkCertificatesEnd(clients, peers trials, end func()) {
 
 func (m *matrix) tryCertificateExpiry(ca authority) {
 	a := m.newAccount(0)
-	m.awaitApplied()
 	for valid := 3 * time.Second; ; valid *= 2 {
+		m.awaitFresh()
 		client, peer, expired := a.certificatesFrom(ca, valid)
 		clients, peers, err := m.openWithCertificates(client, peer)
 		defer append(clients, peers...).close()

@@ -124,8 +124,7 @@ func writeAfterAuthenticate(ctx context.Context, v *visitor) error {
 
 // whileLagging calls do while the member behind the link receives nothing.
 func (m *matrix) whileLagging(do func()) {
-	m.awaitApplied()
-	await(m.t, "a fresh state at "+m.linked.id, func() error { return m.linked.getJSON("/access?consistency=stale&max_stale=5s", new(api.Access)) })
+	m.awaitFresh()
 	m.lagsSince = time.Now()
 	m.link.setCut(true)
 	defer func() {
@@ -134,6 +133,12 @@ func (m *matrix) whileLagging(do func()) {
 		m.awaitApplied()
 	}()
 	do()
+}
+
+// awaitFresh is awaitApplied, but also waits until the lagging member knows that its state is recent.
+func (m *matrix) awaitFresh() {
+	m.awaitApplied()
+	await(m.t, "a fresh state at "+m.linked.id, func() error { return m.linked.getJSON("/access?consistency=stale&max_stale=5s", new(api.Access)) })
 }
 
 // mayBeTooStale reports whether the member has lagged for so long that it may serve no client, as it
