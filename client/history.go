@@ -107,21 +107,25 @@ type RevertOptions struct {
 // Revert gives the keys in r the values that they had at a moment, and deletes those created
 // since, at one new revision. It skips keys with a lease.
 func (c *Client) Revert(ctx context.Context, r Range, to Moment, o RevertOptions) (api.Reverted, error) {
-	var done api.Reverted
-	query, err := r.explicitQuery()
-	if err != nil {
-		return done, err
-	}
 	request := api.RevertRequest{To: to.time.UTC(), ExpectedRevision: o.ExpectedRevision, Partial: o.Partial, DryRun: o.DryRun}
 	if !to.byTime {
 		request.ToRevision = &to.revision
+	}
+	return c.revert(ctx, r, request, !to.byTime || o.ExpectedRevision != 0)
+}
+
+// revert sends a request, which is bound to this cluster if it names a revision.
+func (c *Client) revert(ctx context.Context, r Range, request api.RevertRequest, bound bool) (done api.Reverted, _ error) {
+	query, err := r.explicitQuery()
+	if err != nil {
+		return done, err
 	}
 	body, err := json.Marshal(request)
 	if err != nil {
 		return done, fmt.Errorf("keyval: the time is not valid: %w", err)
 	}
-	revert := &call{method: http.MethodPost, path: "/revert?" + query, body: body, bound: !to.byTime || o.ExpectedRevision != 0, dryRun: o.DryRun}
-	if o.DryRun {
+	revert := &call{method: http.MethodPost, path: "/revert?" + query, body: body, bound: bound, dryRun: request.DryRun}
+	if request.DryRun {
 		err = c.doJSON(ctx, revert, &done)
 	} else {
 		err = c.change(ctx, revert.withMessage(ctx), &done)

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,201 +17,251 @@ import (
 type RevertedChange struct {
 	// Revision is that of the revert, or 0 if nothing was written.
 	Revision uint64
-	// Keys are those that the revert changes, in order, as they were before and after the reverted
+	// Keys are those that the revert changes, in order, with their values before and after the reverted
 	// revision. Skipped are those that it leaves alone, because they had a lease.
 	Keys, Skipped []api.Difference
-	// Later has, with [ErrConflict], the newest change of each key that has changed since.
+	// Later has, with [ErrConflict], the newest change of the first keys that have changed since.
+	// The [Error] counts them all.
 	Later []api.Change
 }
 
-// maxRevertedBytes is the smallest limit on the body of a request.
-const maxRevertedBytes = 4 << 20
+// laterKeys is the length of [RevertedChange.Later] at most.
+const laterKeys = 10
 
 // RevertChange undoes what one revision did to the keys in r, at one new revision, and leaves all
 // other keys alone. Of the options, it accepts only DryRun.
 //
-// It changes nothing, and returns [ErrConflict], if one of those keys has changed since, or the cluster
-// was restored. It returns [ErrHistoryIncomplete] unless the history tells all keys of the revision in
-// r; a smaller range may help. The revert is one transaction, and has its limits: beyond them, the
-// [Error] has the status 413 or the code too_many_operations. [Client.Revert] has no such limits.
-func (c *Client) RevertChange(ctx context.Context, r Range, revision uint64, o RevertOptions) (done RevertedChange, err error) {
+// It changes nothing, and returns [ErrConflict], if one of those keys holds neither what the revision
+// wrote nor what it replaced, or if all are reverted already; Keys is then empty. It returns
+// [ErrHistoryIncomplete] unless the history tells all keys of the revision in r; a smaller range may help.
+//
+// Before [api.RevertChangeVersion], or without permission to write all keys between the first and the
+// last, the revert is a transaction. Any later write of a key then conflicts, and so does a restore. Beyond
+// the limits of a transaction, the [Error] has the status 413.
+func (c *Client) RevertChange(ctx context.Context, r Range, revision uint64, o RevertOptions) (RevertedChange, error) {
 	if _, err := r.explicitQuery(); err != nil {
-		return done, err
+		return RevertedChange{}, err
 	}
 	if revision == 0 || o != (RevertOptions{DryRun: o.DryRun}) {
-		return done, errors.New("keyval: RevertChange needs a revision from 1 on, and takes no option but DryRun")
+		return RevertedChange{}, errors.New("keyval: RevertChange needs a revision from 1 on, and takes no option but DryRun")
 	}
-	if err = done.read(ctx, c, r, revision); err == nil {
-		err = done.checkUnchanged(ctx, c, revision)
+	v := changeReverter{client: c, revision: revision, dryRun: o.DryRun}
+	err := v.read(ctx, r)
+	if err == nil && len(v.Keys) > 0 {
+		err = v.revert(ctx)
 	}
-	if err != nil || o.DryRun || len(done.Keys) == 0 {
-		return done, err
-	}
-	if message, _ := ctx.Value(messageKey{}).(string); message == "" {
-		ctx = WithMessage(ctx, fmt.Sprintf("revert r%d", revision))
-	}
-	done.Revision, err = c.putBack(ctx, done.Keys, revision)
 	if errors.Is(err, ErrConflict) {
-		_ = done.checkUnchanged(ctx, c, revision) // only to name the keys
+		_ = v.dropReverted(ctx, 0) // only to explain the conflict
 	}
-	return done, err
+	return v.RevertedChange, err
 }
 
-// read finds the keys whose values a revision changed.
-func (d *RevertedChange) read(ctx context.Context, c *Client, r Range, revision uint64) error {
-	size := 0
-	add := func(one api.Difference) error {
-		if one.Before != nil && one.Before.Lease != "" || one.After != nil && one.After.Lease != "" {
-			d.Skipped = append(d.Skipped, one)
-			return nil
-		}
-		if d.Keys, size = append(d.Keys, one), size+2*len(one.Key); one.Before != nil {
-			size += len(one.Before.Value)
-		}
-		if len(d.Keys) > 1 && size > maxRevertedBytes {
-			return problem(http.StatusRequestEntityTooLarge, "body_too_large", "the keys of revision %d do not fit into one transaction", revision)
-		}
-		return nil
-	}
-	err := c.eachRecentChange(ctx, r, revision, add)
+// changeReverter is one call of [Client.RevertChange].
+type changeReverter struct {
+	RevertedChange
+	client   *Client
+	revision uint64
+	dryRun   bool
+}
+
+// read finds the keys in r whose values the revision changed.
+func (v *changeReverter) read(ctx context.Context, r Range) error {
+	all, err := v.readRecent(ctx, r)
 	if errors.Is(err, ErrCompacted) && !errors.Is(err, ErrReplaced) {
-		*d, size = RevertedChange{}, 0
-		err = c.eachOldChange(ctx, r, revision, add)
+		all, err = v.readOld(ctx, r)
+	}
+	for _, d := range all {
+		if d.Before != nil && d.Before.Lease != "" || d.After != nil && d.After.Lease != "" {
+			v.Skipped = append(v.Skipped, d)
+		} else {
+			v.Keys = append(v.Keys, d)
+		}
 	}
 	return err
 }
 
 // problem returns an error like that of a node, for a call that the client refuses on its behalf.
-func problem(status int, code, format string, args ...any) error {
+func problem(status int, code, format string, args ...any) *Error {
 	return &Error{Problem: api.Problem{Status: status, Title: http.StatusText(status), Code: code, Detail: fmt.Sprintf(format, args...)}}
 }
 
-func errUnknownKeys(revision uint64) error {
-	return problem(http.StatusGone, "history_incomplete", "the history no longer tells all keys of revision %d", revision)
+func (v *changeReverter) errUnknownKeys() error {
+	return problem(http.StatusGone, "history_incomplete", "the history no longer tells all keys of revision %d", v.revision)
 }
 
-// eachRecentChange visits the changes of a revision that is in the recent history.
-func (c *Client) eachRecentChange(ctx context.Context, r Range, revision uint64, visit func(api.Difference) error) error {
-	for page, err := range c.Diff(ctx, r, Revision(revision-1), Until(Revision(revision)), Linearizable()) {
+// readRecent returns the changes of a revision that is in the recent history.
+func (v *changeReverter) readRecent(ctx context.Context, r Range) (all []api.Difference, _ error) {
+	for page, err := range v.client.Diff(ctx, r, Revision(v.revision-1), Until(Revision(v.revision)), Linearizable()) {
 		switch {
 		case err != nil:
-			return err
-		case page.Revision != revision:
-			return problem(http.StatusBadRequest, "future_revision", "revision %d does not exist yet", revision)
+			return nil, err
+		case page.Revision != v.revision:
+			return nil, problem(http.StatusBadRequest, "future_revision", "revision %d does not exist yet", v.revision)
 		case page.Incomplete || slices.ContainsFunc(page.Items, func(d api.Difference) bool { return d.Unknown }):
-			return errUnknownKeys(revision)
+			return nil, v.errUnknownKeys()
 		}
-		for _, d := range page.Items {
-			if err := visit(d); err != nil {
-				return err
-			}
-		}
+		all = append(all, page.Items...)
 	}
-	return nil
+	return all, nil
 }
 
-// eachOldChange visits the changes of an older revision. The journal's own list of them may have gaps,
-// and does not say so. Listings of the keys before and after the revision do.
-func (c *Client) eachOldChange(ctx context.Context, r Range, revision uint64, visit func(api.Difference) error) error {
-	changed := map[string]bool{}
-	for _, at := range []uint64{revision - 1, revision} {
+// readOld returns the changes of an older revision. The journal's own list of them may have gaps, and does
+// not say so. The differences between the present and the states before and after the revision do.
+func (v *changeReverter) readOld(ctx context.Context, r Range) (all []api.Difference, _ error) {
+	found, present := map[string]*api.Difference{}, []ReadOption{Linearizable()}
+	for _, at := range []uint64{v.revision - 1, v.revision} {
 		complete := true
-		for page, err := range c.List(ctx, r, At(Revision(at)), KeysOnly(), Linearizable()) {
+		for page, err := range v.client.Diff(ctx, r, Revision(at), present...) {
 			if err != nil {
-				return err
+				return nil, err
 			}
-			complete = complete && !page.Incomplete && len(page.Unknown) == 0
-			for _, kv := range page.Items {
-				changed[kv.Key] = at < revision || kv.ModRevision == revision
+			present, complete = []ReadOption{Linearizable(), Until(Revision(page.Revision))}, complete && !page.Incomplete
+			for _, d := range page.Items {
+				if found[d.Key] == nil {
+					found[d.Key] = &api.Difference{Key: d.Key, Before: d.After, After: d.After}
+				}
+				if at < v.revision {
+					found[d.Key].Before = d.Before
+				} else {
+					found[d.Key].After = d.Before
+				}
+				if d.Unknown {
+					found[d.Key].Unknown, complete = true, false
+				}
 			}
 		}
 		if !complete {
-			if err := c.checkLacksOnlyLeased(ctx, r, at, revision); err != nil {
-				return err
-			}
-		}
-	}
-	get := func(key string, at uint64) (kv *api.KeyValue, _ error) {
-		for page, err := range c.List(ctx, Key(key), At(Revision(at)), Linearizable()) {
-			switch {
-			case err != nil:
+			if err := v.checkLacksOnlyLeased(ctx, r, at); err != nil {
 				return nil, err
-			case page.Incomplete || len(page.Unknown) > 0:
-				return nil, errUnknownKeys(revision)
-			case len(page.Items) > 0:
-				kv = &page.Items[0]
 			}
 		}
-		return kv, nil
 	}
-	maps.DeleteFunc(changed, func(_ string, is bool) bool { return !is })
-	for _, key := range slices.Sorted(maps.Keys(changed)) {
-		d := api.Difference{Key: key}
-		var err error
-		if d.Before, err = get(key, revision-1); err == nil {
-			d.After, err = get(key, revision)
-		}
-		if err == nil && (d.Before == nil || d.After == nil || !bytes.Equal(d.Before.Value, d.After.Value)) {
-			err = visit(d)
-		}
+	// A key to which the revision gave a lease seems deleted once that has ended.
+	for page, err := range v.client.History(ctx, r, Since(Revision(v.revision-1)), Until(Revision(v.revision)), KeysOnly(), Linearizable()) {
 		if err != nil {
-			return err
+			return nil, err
+		}
+		for _, c := range page.Changes {
+			if d := found[c.Key]; d != nil && d.After == nil && c.After != nil && c.After.Lease != "" {
+				d.After = c.After
+			}
 		}
 	}
-	return nil
+	for _, key := range slices.Sorted(maps.Keys(found)) {
+		if d := found[key]; !d.Unknown && !sameValue(d.Before, d.After) {
+			all = append(all, *d)
+		}
+	}
+	return all, nil
 }
 
-// checkLacksOnlyLeased returns an error unless the keys that a listing at a revision lacks are those with a
+func sameValue(a, b *api.KeyValue) bool {
+	return a == b || a != nil && b != nil && bytes.Equal(a.Value, b.Value)
+}
+
+// checkLacksOnlyLeased returns an error unless the keys that are unknown at a revision are those with a
 // lease, which the journal omits and no revert changes. Only a revert's dry run tells them from others.
-func (c *Client) checkLacksOnlyLeased(ctx context.Context, r Range, at, reverted uint64) error {
-	_, err := c.Revert(ctx, r, Revision(at), RevertOptions{DryRun: true})
+func (v *changeReverter) checkLacksOnlyLeased(ctx context.Context, r Range, at uint64) error {
+	_, err := v.client.Revert(ctx, r, Revision(at), RevertOptions{DryRun: true})
 	if errors.Is(err, ErrHistoryIncomplete) {
-		return errUnknownKeys(reverted)
+		return v.errUnknownKeys()
 	}
-	if refused, ok := errors.AsType[*Error](err); ok && refused.Status == http.StatusInsufficientStorage {
+	if refused, ok := errors.AsType[*Error](err); ok && (refused.Status == http.StatusInsufficientStorage || refused.Code == "value_too_large") {
 		return nil // it has found all keys, and only some of them are to be written
 	}
 	return err
 }
 
-// checkUnchanged sets Later. The transaction's conditions cannot replace it: they do not say what has
-// changed, and miss a restore, or a key that was created and deleted again.
-func (d *RevertedChange) checkUnchanged(ctx context.Context, c *Client, revision uint64) error {
-	for _, one := range d.Keys {
-		for page, err := range c.History(ctx, Key(one.Key), Since(Revision(revision-1)), PageSize(1), KeysOnly(), Linearizable()) {
-			switch {
-			case err != nil:
-				return err
-			case len(page.Restores) > 0:
-				return problem(http.StatusConflict, "changed", "the cluster was restored or recovered at revision %d", page.Restores[0].Revision)
-			case len(page.Changes) > 0 && page.Changes[0].Revision > revision:
-				d.Later = append(d.Later, page.Changes[0])
+// span returns the smallest range with all keys. It needs fewer permissions than the caller's.
+func (v *changeReverter) span() Range {
+	if len(v.Keys) == 1 {
+		return Key(v.Keys[0].Key)
+	}
+	return Between(v.Keys[0].Key, v.Keys[len(v.Keys)-1].Key+"\x00")
+}
+
+// revert lets the cluster revert the keys if it can, and otherwise sends a transaction.
+func (v *changeReverter) revert(ctx context.Context) error {
+	var status api.Status
+	if err := v.client.getJSON(ctx, "/status", &status); err != nil {
+		return err
+	}
+	if status.MinVersion < api.RevertChangeVersion {
+		return v.transact(ctx)
+	}
+	done, err := v.client.revert(ctx, v.span(), api.RevertRequest{Change: v.revision, DryRun: v.dryRun}, true)
+	if refused, ok := errors.AsType[*Error](err); ok && !errors.Is(err, ErrUnknownOutcome) {
+		switch {
+		case errors.Is(err, ErrConflict):
+			names := refused.KeyNames()
+			v.Later, _ = v.laterChanges(ctx, names[:min(len(names), laterKeys)]) // only to explain the conflict
+		case errors.Is(err, ErrForbidden):
+			other := v.transact(ctx)
+			if refused, ok := errors.AsType[*Error](other); !ok || refused.Status != http.StatusRequestEntityTooLarge {
+				return other
 			}
-			break
 		}
 	}
-	if len(d.Later) > 0 {
-		return problem(http.StatusConflict, "changed", "the key %q was changed again at revision %d", d.Later[0].Key, d.Later[0].Revision)
+	if err != nil {
+		return err
+	}
+	examined := done.Revision
+	if !v.dryRun {
+		v.Revision, examined = done.Revision, done.Revision-1
+	}
+	if done.Written+done.Deleted < uint64(len(v.Keys)) {
+		_ = v.dropReverted(ctx, examined) // the revert has succeeded in any case
 	}
 	return nil
 }
 
-// putBack gives keys their earlier values, if they are still as revision left them.
-func (c *Client) putBack(ctx context.Context, keys []api.Difference, revision uint64) (uint64, error) {
-	if d := keys[0]; len(keys) == 1 && d.Before != nil { // it may be too large for a JSON request
-		unchanged := IfUnchanged(revision)
-		if d.After == nil {
-			unchanged = IfAbsent()
-		}
-		done, err := c.Put(ctx, d.Key, d.Before.Value, unchanged)
-		return done.Revision, err
+// dropReverted removes the keys that have their earlier values again at a revision, or now if that is 0.
+func (v *changeReverter) dropReverted(ctx context.Context, at uint64) error {
+	options, differs := []ReadOption{Linearizable()}, map[string]bool{}
+	if at > 0 {
+		options = append(options, Until(Revision(at)))
 	}
-	txn := c.Txn()
-	for _, d := range keys {
+	for page, err := range v.client.Diff(ctx, v.span(), Revision(v.revision-1), options...) {
+		if err != nil {
+			return err
+		}
+		for _, d := range page.Items {
+			differs[d.Key] = true
+		}
+	}
+	v.Keys = slices.DeleteFunc(v.Keys, func(d api.Difference) bool { return !differs[d.Key] })
+	return nil
+}
+
+// laterChanges returns the newest change of each key that has changed after the revision.
+func (v *changeReverter) laterChanges(ctx context.Context, keys []string) (later []api.Change, _ error) {
+	for _, key := range keys {
+		for page, err := range v.client.History(ctx, Key(key), Since(Revision(v.revision-1)), PageSize(1), KeysOnly(), Linearizable()) {
+			switch {
+			case err != nil:
+				return nil, err
+			case len(page.Restores) > 0:
+				return nil, problem(http.StatusConflict, "changed", "the cluster was restored or recovered at revision %d", page.Restores[0].Revision)
+			case len(page.Changes) > 0 && page.Changes[0].Revision > v.revision:
+				later = append(later, page.Changes[0])
+			}
+			break
+		}
+	}
+	return later, nil
+}
+
+// maxTxnBytes is the smallest limit on the body of a request.
+const maxTxnBytes = 4 << 20
+
+// transact gives the keys their earlier values in a transaction, if they are still as the revision left them.
+func (v *changeReverter) transact(ctx context.Context) error {
+	txn := v.client.Txn()
+	for _, d := range v.Keys {
 		if d.After == nil {
 			txn.If(Missing(d.Key))
 		} else {
-			txn.If(Unchanged(d.Key, revision))
+			txn.If(Unchanged(d.Key, v.revision))
 		}
 		if d.Before == nil {
 			txn.Then(OpDelete(d.Key))
@@ -218,9 +269,74 @@ func (c *Client) putBack(ctx context.Context, keys []api.Difference, revision ui
 			txn.Then(OpPut(d.Key, d.Before.Value))
 		}
 	}
+	err := v.checkFits(ctx, txn)
+	if err == nil {
+		err = v.checkUnchanged(ctx)
+	}
+	if err != nil || v.dryRun {
+		return err
+	}
+	if message, _ := ctx.Value(messageKey{}).(string); message == "" {
+		ctx = WithMessage(ctx, fmt.Sprintf("revert r%d", v.revision))
+	}
+	if v.Revision, err = v.commit(ctx, txn); errors.Is(err, ErrConflict) {
+		if named := v.checkUnchanged(ctx); len(v.Later) > 0 && !errors.Is(err, ErrUnknownOutcome) {
+			return named
+		}
+	}
+	return err
+}
+
+// checkFits returns the error that the cluster would return for the size of txn.
+func (v *changeReverter) checkFits(ctx context.Context, txn *Txn) error {
+	limits, err := v.client.Settings(ctx)
+	if err != nil {
+		return err
+	}
+	for _, d := range v.Keys {
+		if d.Before != nil && (uint64(len(d.Key)) > *limits.MaxKeyBytes || uint64(len(d.Before.Value)) > *limits.MaxValueBytes) {
+			return problem(http.StatusRequestEntityTooLarge, "value_too_large", "the key %q or its earlier value is too large", d.Key)
+		}
+	}
+	if uint64(len(v.Keys)) > *limits.MaxOperations {
+		return problem(http.StatusRequestEntityTooLarge, "too_many_operations", "revision %d changed more than max_operations keys", v.revision)
+	}
+	body, err := json.Marshal(txn.request)
+	if len(v.Keys) > 1 && len(body) > maxTxnBytes {
+		return problem(http.StatusRequestEntityTooLarge, "body_too_large", "the keys of revision %d do not fit into one transaction", v.revision)
+	}
+	return err
+}
+
+// checkUnchanged sets Later. The transaction's conditions cannot replace it: they do not say what has
+// changed, and miss a restore, or a key that was created and deleted again.
+func (v *changeReverter) checkUnchanged(ctx context.Context) error {
+	var keys []string
+	for _, d := range v.Keys {
+		keys = append(keys, d.Key)
+	}
+	later, err := v.laterChanges(ctx, keys)
+	if len(later) == 0 {
+		return err
+	}
+	v.Later = later[:min(len(later), laterKeys)]
+	conflict := problem(http.StatusConflict, "changed", "the key %q was changed again at revision %d", later[0].Key, later[0].Revision)
+	conflict.Count = len(later)
+	return conflict
+}
+
+func (v *changeReverter) commit(ctx context.Context, txn *Txn) (revision uint64, _ error) {
+	if d := v.Keys[0]; len(v.Keys) == 1 && d.Before != nil { // it may be too large for a JSON request
+		unchanged := IfUnchanged(v.revision)
+		if d.After == nil {
+			unchanged = IfAbsent()
+		}
+		done, err := v.client.Put(ctx, d.Key, d.Before.Value, unchanged)
+		return done.Revision, err
+	}
 	done, err := txn.Commit(ctx)
 	if err == nil && !done.Succeeded {
-		return 0, problem(http.StatusConflict, "changed", "a key of revision %d was changed again", revision)
+		return 0, problem(http.StatusConflict, "changed", "a key of revision %d was changed again", v.revision)
 	}
 	return done.Revision, err
 }

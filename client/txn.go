@@ -16,6 +16,7 @@ import (
 type Txn struct {
 	client  *Client
 	request api.TxnRequest
+	bulk    bool
 }
 
 // Txn starts a transaction. Nothing is sent until [Txn.Commit].
@@ -39,6 +40,13 @@ func (t *Txn) Else(operations ...api.Operation) *Txn {
 	return t
 }
 
+// Bulk allows as many operations in Then as fit into a request. They can only put or delete single keys,
+// and have no results. A bulk transaction has no Else.
+func (t *Txn) Bulk() *Txn {
+	t.bulk = true
+	return t
+}
+
 // Commit runs the transaction. A failed comparison is not an error: the response reports which
 // branch ran and the result of each operation.
 func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
@@ -48,6 +56,9 @@ func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 		return done, fmt.Errorf("keyval: the transaction is not valid: %w", err)
 	}
 	commit := &call{method: http.MethodPost, path: "/txn", body: body, bound: t.bound()}
+	if t.bulk {
+		commit.path += "?bulk=true"
+	}
 	err = t.client.change(ctx, commit.withMessage(ctx), &done)
 	return done, err
 }

@@ -15,6 +15,9 @@ import (
 // HistoryVersion is the MinVersion of a [Status] from which changes have times, authors and messages.
 const HistoryVersion = 8
 
+// RevertChangeVersion is the MinVersion of a [Status] from which a [RevertRequest] can have Change.
+const RevertChangeVersion = 12
+
 // HeaderMessage gives a write a message, which its history shows. The value is percent-encoded
 // UTF-8 of at most 512 bytes; text without a percent sign can be sent unencoded.
 const HeaderMessage = "Keyval-Message"
@@ -120,11 +123,13 @@ type Diff struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 }
 
-// RevertRequest is the body of POST /revert. It has either To or ToRevision.
+// RevertRequest is the body of POST /revert. It has one of To, ToRevision and Change.
 type RevertRequest struct {
 	To time.Time `json:"to,omitzero"`
 	// ToRevision 0 is the state before the first write.
 	ToRevision *uint64 `json:"to_revision,omitempty"`
+	// Change undoes only that revision, and can be combined only with DryRun.
+	Change uint64 `json:"change,omitempty"`
 	// ExpectedRevision rejects the revert if one of its keys has changed after that revision. 0 is
 	// no condition.
 	ExpectedRevision uint64 `json:"expected_revision,omitempty"`

@@ -6,6 +6,9 @@ import (
 	"fmt"
 )
 
+// BulkVersion is the MinVersion of a [Status] from which POST /txn takes the parameter bulk.
+const BulkVersion = 12
+
 // TxnRequest is the body of POST /txn. If all of Compare hold, Success runs; otherwise Failure
 // does. The operations run atomically, in order and at one revision. Each list may be empty,
 // and by default has at most 128 entries.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -195,8 +196,10 @@ func (m *pastModel) apply(c *pb.Command) Result {
 func (m *pastModel) step() {
 	m.wait(oneOf(m, 0, 0, time.Second, 7*time.Second, 25*time.Second, 15*time.Hour))
 	switch n := m.IntN(200); {
-	case n < 140:
+	case n < 125:
 		m.change()
+	case n < 140:
+		m.revertChange()
 	case n < 165:
 		m.revert()
 	case n < 175:
@@ -271,7 +274,7 @@ func (m *pastModel) setClock() {
 }
 
 func (m *pastModel) change() {
-	key, value := []byte(oneOf(m, pastKeys...)), fmt.Append(nil, m.IntN(200))
+	key, value := []byte(oneOf(m, pastKeys...)), fmt.Append(nil, m.IntN(oneOf(m, 3, 200)))
 	switch n := m.IntN(20); {
 	case n < 9:
 		m.apply(command.Write(command.Put(key, value)))
@@ -413,50 +416,85 @@ func (m *pastModel) checkListing() {
 	}
 }
 
-// checkChange asks what a client asks to revert one revision: the difference that the revision made or,
-// beyond the recent history, the keys before and after it. Unless an answer admits a gap, they must tell
-// exactly the keys whose values it changed, and their earlier values.
+// checkChange makes a dry run of the revert of one revision, while keys change.
 func (m *pastModel) checkChange() {
-	revision, in := recent(m, m.revisions), oneOf(m, pastRanges...)
-	if revision == 0 || !slices.Contains(m.revisions, revision-1) { // a restore cannot be reverted
+	revert, ok := m.changeToRevert()
+	if !ok || m.IntN(4) > 0 {
 		return
 	}
-	known := true
-	ask := func(q DiffQuery) (then, now keyState, _ error) {
-		page, err := m.busy.Diff(q)
-		then, now, known = keyState{}, keyState{}, known && err == nil && !page.Incomplete
-		for _, d := range page.Items {
-			if known = known && !d.Unknown; d.Then != nil {
-				then[d.Key] = *d.Then
-			}
-			if d.Now != nil {
-				now[d.Key] = *d.Now
-			}
-		}
-		return then, now, err
+	plan, got := revertPlan{Revert: revert, comparison: comparison{state: m.busy, lock: interrupter{m}}}, keyState{}
+	err := plan.run(func(p pair) { got[p.key] = *cmp.Or(p.then.rec.optional(), new(KeyValue)) })
+	if !errors.As(err, new(*CompactedError)) { // the revision that it examined has left the history meanwhile
+		m.checkUndo(revert, m.states[plan.now], got, err)
 	}
-	before, after, err := ask(DiffQuery{Range: in, Then: revision - 1, Now: revision})
-	if errors.As(err, new(*CompactedError)) {
-		known = true
-		before, _, _ = ask(DiffQuery{Range: in, Then: revision - 1, Past: true})
-		after, _, _ = ask(DiffQuery{Range: in, Then: revision, Past: true})
+}
+
+// changeToRevert picks a revision, other than a restore, and a range.
+func (m *pastModel) changeToRevert() (_ *pb.Revert, ok bool) {
+	revision, in := recent(m, m.revisions), oneOf(m, pastRanges...)
+	ok = m.version >= version12 && revision > 0 && slices.Contains(m.revisions, revision-1)
+	return &pb.Revert{From: []byte(in.From), To: []byte(in.To), Revision: revision - 1, Change: true}, ok
+}
+
+// revertChange reverts one revision, and requires that its dry run agrees.
+func (m *pastModel) revertChange() {
+	revert, ok := m.changeToRevert()
+	if !ok {
+		return
 	}
-	if !known {
-		promised := slices.Contains(m.promised.revisions, revision-1) && slices.Contains(m.promised.revisions, revision)
-		if m.mustKnow(question{revision: revision - 1, promised: promised}, in) {
-			m.failf("the change of revision %d in %q is unknown", revision, in)
+	revision := m.quiet.Revision()
+	was, dry, r := m.states[revision], m.busy.DryRun(command.Revert(revert)), m.apply(command.Revert(revert))
+	if dry.Revision = r.Revision; fmt.Sprint(dry.Err) != fmt.Sprint(r.Err) || r.Err == nil && !reflect.DeepEqual(dry, r) {
+		m.failf("the dry run of %v is %+v, the revert %+v", revert, dry, r)
+	}
+	got := keyState{}
+	for _, key := range pastKeys {
+		if now := m.states[m.quiet.Revision()][key]; !reflect.DeepEqual(now, was[key]) {
+			got[key] = now
 		}
+	}
+	if uint64(len(got)) != r.Written+r.Deleted || m.quiet.Revision() != revision+min(1, uint64(len(got))) {
+		m.failf("%v at revision %d has the result %+v, and changed %v", revert, revision, r, got)
+	}
+	if !errors.Is(r.Err, ErrFull) && !errors.Is(r.Err, ErrTooLarge) {
+		m.checkUndo(revert, was, got, r.Err)
+	}
+}
+
+func sameContents(a, b KeyValue) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) }
+
+// checkUndo checks the keys that the revert of one revision changes in the state now, or its error.
+func (m *pastModel) checkUndo(revert *pb.Revert, now, got keyState, err error) {
+	in, revision := Range{string(revert.GetFrom()), string(revert.GetTo())}, revert.GetRevision()+1
+	promised := slices.Contains(m.promised.revisions, revision-1) && slices.Contains(m.promised.revisions, revision)
+	if errors.As(err, new(*IncompleteError)) && !m.mustKnow(question{revision: revision - 1, promised: promised}, in) || refused(err) && !promised {
 		m.counts["unknown changes"]++
 		return
 	}
-	m.counts["changes"]++
-	differs := func(a, b KeyValue) bool { return a.Key != b.Key || !bytes.Equal(a.Value, b.Value) }
+	want, conflicts, undone, doubtful := keyState{}, 0, 0, false
 	for _, key := range pastKeys {
-		was, is := m.states[revision-1][key], m.states[revision][key]
-		changed := in.Contains(key) && differs(was, is)
-		if changed != differs(before[key], after[key]) || changed && !(reflect.DeepEqual(before[key], was) && reflect.DeepEqual(after[key], is)) {
-			m.failf("revision %d seems to change %q from %+v to %+v, want from %+v to %+v", revision, key, before[key], after[key], was, is)
+		before, after := m.states[revision-1][key], m.states[revision][key]
+		switch {
+		case !in.Contains(key) || sameContents(before, after):
+		case before.Lease != 0 || after.Lease != 0:
+		case now[key].Lease != 0 && revision-1 < m.busy.Oldest():
+			doubtful = true // the journal may not tell that the revision changed this key
+		case now[key].Lease == 0 && sameContents(now[key], before):
+			undone++
+		case now[key].Lease != 0 || !sameContents(now[key], after):
+			conflicts++
+		default:
+			want[key] = before
 		}
+	}
+	conflict := conflicts > 0 || undone > 0 && len(want) == 0
+	switch changed := errors.As(err, new(*ChangedError)); {
+	case changed && (conflict || doubtful):
+		m.counts["conflicts"]++
+	case err == nil && (!conflict || doubtful && conflicts == 0) && maps.EqualFunc(got, want, sameContents):
+		m.counts["changes"]++
+	default:
+		m.failf("%v changes %v, with the error %v; want %v, with %d conflicts and %d keys that are reverted", revert, got, err, want, conflicts, undone)
 	}
 }
 

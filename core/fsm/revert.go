@@ -83,6 +83,9 @@ type revertPlan struct {
 // run calls change for each key that the revert writes or deletes, and counts them in the result.
 func (r *revertPlan) run(change func(pair)) error {
 	r.Range = Range{string(r.GetFrom()), string(r.GetTo())}
+	if r.GetChange() {
+		return r.runChange(change)
+	}
 	r.then = Span{r.GetRevision(), max(r.GetRevision(), r.GetLastRevision())}
 	if err := r.admit(); err != nil {
 		return err

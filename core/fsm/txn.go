@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -41,6 +42,9 @@ type StepResult struct {
 // a malformed one is rejected whichever is chosen. held is the number of keys already in the
 // results of the same entry.
 func (s *State) transact(t *pb.Txn, resultKeys int, result *Result) error {
+	if t.GetBulk() {
+		return s.transactBulk(t, result)
+	}
 	within := 0
 	if err := s.checkTxn(t, 1, &within); err != nil {
 		return err
@@ -59,6 +63,45 @@ func (s *State) transact(t *pb.Txn, resultKeys int, result *Result) error {
 		s.revision = revision
 	}
 	result.Succeeded, result.Steps = c.succeeded, steps
+	return nil
+}
+
+// transactBulk applies a bulk transaction. No operation reads, so each costs as much as in a plain write, and
+// their number needs no limit.
+func (s *State) transactBulk(t *pb.Txn, result *Result) error {
+	if !s.since(version12) {
+		return fmt.Errorf("%w: a bulk transaction requires version %d", ErrMinVersion, version12)
+	}
+	if CheckBulk(t) != nil {
+		return ErrUnknownCommand
+	}
+	conditions := &pb.Txn{Compare: t.GetCompare()}
+	if err := s.checkTxn(conditions, 1, new(int)); err != nil {
+		return err
+	}
+	c, err := s.planTxn(conditions, new(int))
+	if err != nil || !c.succeeded {
+		return err
+	}
+	mutations := make([]*pb.Mutation, len(t.GetSuccess()))
+	for i, o := range t.GetSuccess() {
+		mutations[i] = o.GetMutation()
+	}
+	result.Deleted, err = s.write(mutations)
+	result.Succeeded = err == nil
+	return err
+}
+
+// CheckBulk returns an error if t has an operation that a bulk transaction cannot have.
+func CheckBulk(t *pb.Txn) error {
+	if len(t.GetFailure()) > 0 {
+		return errors.New("a bulk transaction has no failure branch")
+	}
+	for i, o := range t.GetSuccess() {
+		if m := o.GetMutation(); m == nil || m.GetDeleteRange() != nil || keeps(m) || m.GetPrevious() {
+			return fmt.Errorf("success[%d]: a bulk transaction can only put or delete single keys, without reading or keeping anything", i)
+		}
+	}
 	return nil
 }
 

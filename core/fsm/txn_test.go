@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -90,6 +92,39 @@ func TestSettings(t *testing.T) {
 	} {
 		if r := applyOne(s, test.c); !errors.Is(r.Err, test.want) {
 			t.Errorf("%s gave %v, want %v", test.name, r.Err, test.want)
+		}
+	}
+}
+
+func bulkTxn(compare []*pb.Compare, success ...*pb.Operation) *pb.Command {
+	c := command.Txn(compare, success, nil)
+	c.GetTxn().Bulk = true
+	return c
+}
+
+func TestBulkTxn(t *testing.T) {
+	v, key := &versioned{New(), t, newest}, []byte("k0")
+	writes := []*pb.Operation{command.Do(command.Delete([]byte("old")))}
+	for i := range 5000 {
+		writes = append(writes, command.Do(command.Put(fmt.Append(nil, "k", i), nil)))
+	}
+	absent := []*pb.Compare{command.CompareExists(key, command.Equal, false)}
+	if r := v.must(put("old", "1")).try(bulkTxn(absent, writes...)); r.Err != nil || !r.Succeeded || r.Revision != 2 || r.Deleted != 1 || v.keys != 5000 {
+		t.Errorf("got %+v and %d keys, want 5000 keys at revision 2", r, v.keys)
+	}
+	if r := v.try(bulkTxn(absent, writes...)); r.Err != nil || r.Succeeded || r.Revision != 2 {
+		t.Errorf("with a false condition: got %+v, want no change", r)
+	}
+	withFailure, previous, kept := bulkTxn(nil), command.Delete(key), command.Put(key, nil)
+	withFailure.GetTxn().Failure, previous.Previous, kept.KeepValue = writes[:1], true, true
+	for name, c := range map[string]*pb.Command{
+		"a failure branch": withFailure, "too many comparisons": bulkTxn(slices.Repeat(absent, 129)),
+		"a read": bulkTxn(absent, command.Get(key)), "a range": bulkTxn(absent, command.Do(command.DeleteRange(nil, nil))),
+		"a previous value": bulkTxn(absent, command.Do(previous)), "a kept value": bulkTxn(absent, command.Do(kept)),
+		"an empty key": bulkTxn(nil, writes[1], command.Do(command.Put(nil, nil))),
+	} {
+		if r := v.try(c); r.Err == nil || r.Revision != 2 {
+			t.Errorf("%s: got %+v, want a refusal", name, r)
 		}
 	}
 }

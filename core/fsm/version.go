@@ -42,6 +42,8 @@ const (
 	// An announcement keeps the role of a member that is being replaced.
 	// The time that a lease has used carries over to later leaders, and its id never repeats a generation.
 	version11 = 11
+	// A revert can undo one revision. A bulk transaction can write any number of keys.
+	version12 = 12
 
 	newest = command.Version
 )

@@ -238,6 +238,10 @@ var versionChanges = []struct {
 	{version11, "an expiry spares a lease that a restore brought back", func(v *versioned) bool {
 		return v.must(grantSeven(), command.RevokeLease(7, 0)).must(v.restoring(grantSeven())...).sparesSeven()
 	}},
+	{version12, "one revision can be reverted", func(v *versioned) bool {
+		return v.must(put("a", "1")).try(command.Revert(&pb.Revert{Change: true})).Deleted == 1
+	}},
+	{version12, "a transaction can be in bulk", accepts(bulkTxn(nil, command.Do(command.Delete([]byte("a")))))},
 }
 
 func grantSeven() *pb.Command { return command.GrantLeaseWithID(7, time.Minute) }

@@ -145,6 +145,22 @@ func TestRevert(t *testing.T) {
 	})
 }
 
+func TestRevertChange(t *testing.T) {
+	const all = "/revert?all=true"
+	run(t, New(newStateNode(), Options{}), []step{
+		{"POST", "/key", "", `{"a":"1","b":"1"}`, 200, `{"revision":1}`, ""},
+		{"POST", "/key", "", `{"b":"2","c":"2"}`, 200, `{"revision":2}`, ""},
+		{"POST", all, "", `{"change":1}`, 409, codeChanged, ""},
+		{"POST", all, "", `{"change":3}`, 400, codeFutureRevision, ""},
+		{"POST", all, "", `{"change":2,"to_revision":1}`, 400, codeMissingField, ""},
+		{"POST", all, "", `{"change":2,"to":946684830}`, 400, codeMissingField, ""},
+		{"POST", all, "", `{"change":2,"partial":true}`, 400, codeMissingField, ""},
+		{"POST", all, "", `{"change":2,"dry_run":true}`, 200, `{"revision":2,"to":1,"written":1,"deleted":1,"skipped":0,"dry_run":true}`, ""},
+		{"POST", all, "", `{"change":2}`, 200, `{"revision":3,"to":1,"written":1,"deleted":1,"skipped":0}`, ""},
+		{"POST", all, "", `{"change":1}`, 200, `{"revision":4,"to":0,"written":0,"deleted":2,"skipped":0}`, ""},
+	})
+}
+
 func TestRevertWithoutMessageNamesItsTarget(t *testing.T) {
 	for _, body := range []string{`{"to_revision":1}`, `{"to":"2000-01-01T00:00:30Z"}`} {
 		withHistory(t, func(t *testing.T, h *Handler) {

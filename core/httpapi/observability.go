@@ -292,6 +292,6 @@ var auditedFields = map[string]bool{
 	"etcd_id": true, "peer_urls": true, "client_urls": true,
 	"cluster_id": true, "log_store": true, "transport": true, "command_version": true, "encryption_change": true, "goal": true,
 	"size": true, "access": true, "revision": true, "drained": true, "votes": true, "nonvoter": true,
-	"to": true, "to_revision": true, "expected_revision": true, "partial": true, "dry_run": true, "exact": true, "expanded_size": true,
+	"to": true, "to_revision": true, "change": true, "expected_revision": true, "partial": true, "dry_run": true, "exact": true, "expanded_size": true,
 	"max_bytes": true, "max_keys": true,
 }

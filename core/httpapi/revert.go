@@ -41,12 +41,17 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		return proposal{}, err
 	}
 	w.readOnly = req.DryRun
-	to, err := h.revertTarget(w, r, req.To, req.ToRevision)
+	to, err := h.revertTarget(w, r, req.To, &req.RevertRequest)
 	if err != nil {
 		return proposal{}, err
 	}
-	revert := &commandpb.Revert{From: []byte(keys.From), To: []byte(keys.To), Revision: to.First, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial}
+	revert := &commandpb.Revert{
+		From: []byte(keys.From), To: []byte(keys.To), Revision: to.First, ExpectedRevision: req.ExpectedRevision, Partial: req.Partial, Change: req.Change > 0,
+	}
 	message := fmt.Sprintf("revert to r%d", to.First) // the request's own message replaces it
+	if req.Change > 0 {
+		message = fmt.Sprintf("revert r%d", req.Change)
+	}
 	if to.Last > to.First {
 		revert.LastRevision = to.Last
 		message = fmt.Sprintf("revert to a time between r%d and r%d", to.First, to.Last)
@@ -77,10 +82,14 @@ func (h *Handler) checkRevert(c *commandpb.Command) error {
 }
 
 // revertTarget returns the revisions that a revert names. It resolves a time on a current state.
-func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage, revision *uint64) (span fsm.Span, err error) {
-	switch byTime := to != nil && string(to) != "null"; {
+func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage, req *api.RevertRequest) (span fsm.Span, err error) {
+	switch byTime, revision := to != nil && string(to) != "null", req.ToRevision; {
+	case req.Change > 0 && (byTime || *req != api.RevertRequest{Change: req.Change, DryRun: req.DryRun}):
+		return span, badRequest(codeMissingField, `"change" can be combined only with "dry_run"`)
+	case req.Change > 0:
+		return fsm.Span{First: req.Change - 1, Last: req.Change - 1}, nil
 	case byTime == (revision != nil):
-		return span, badRequest(codeMissingField, `give exactly one of "to" and "to_revision": send a JSON object such as %s`, revertExample)
+		return span, badRequest(codeMissingField, `give exactly one of "to", "to_revision" and "change": send a JSON object such as %s`, revertExample)
 	case !byTime:
 		return fsm.Span{First: *revision, Last: *revision}, nil
 	}

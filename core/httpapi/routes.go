@@ -154,7 +154,7 @@ func (h *Handler) newRoutes() routes {
 				writeParams: []string{"name"}, headers: idempotent,
 				routine: []string{http.MethodPost}, // an archiver reports every minute
 			},
-			"/txn":      {post: write(h, pathArg, h.readJSON, h.postTxn), headers: described, data: true, routine: methods},
+			"/txn":      {post: write(h, parseBulk, h.readJSON, h.postTxn), writeParams: []string{"bulk"}, headers: described, data: true, routine: methods},
 			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), params: historyParams},
 			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), writeParams: explicitParams, headers: described, data: true},
 			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), headers: idempotent},

@@ -14,21 +14,34 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
+func parseBulk(r *http.Request, _ string) (bool, error) {
+	p := parseParameters(r.URL.RawQuery)
+	bulk := p.flag("bulk")
+	return bulk, p.err
+}
+
+// shortestWrite bounds the number of operations in a bulk transaction of some size.
+const shortestWrite = `{"op":"delete","key":"k"}`
+
 // postTxn applies one of a transaction's branches.
-func (h *Handler) postTxn(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
+func (h *Handler) postTxn(w *response, r *http.Request, bulk bool, body []byte) (proposal, error) {
 	l, entries := h.node.Limits(), strictjson.Measure(body).Elements
-	if entries > l.TxnEntries() {
+	most := l.TxnEntries()
+	if bulk {
+		most += len(body) / len(shortestWrite)
+	}
+	if entries > most {
 		return proposal{}, tooLarge(codeTooManyOperations, "the transaction has %d comparisons and operations: compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes)", entries, l.Operations)
 	}
 	if err := h.memory.reserveEntries(w, r, body, entries); err != nil {
 		return proposal{}, err
 	}
 	defer h.memory.beginDecoding(body)()
-	txn, err := decodeTxn(body, l)
+	txn, err := decodeTxn(body, l, bulk)
 	if err != nil {
 		return proposal{}, err
 	}
-	c := command.Txn(txn.Compare, txn.Success, txn.Failure)
+	c := &commandpb.Command{Op: &commandpb.Command_Txn{Txn: txn}}
 	reply := func(w *response, result fsm.Result) error {
 		h.send(w, http.StatusOK, typeJSON, appendTxnResponse(nil, txn, result))
 		return nil
@@ -39,7 +52,7 @@ func (h *Handler) postTxn(w *response, r *http.Request, _ string, body []byte) (
 const txnExample = `send a JSON object such as {"compare":[{"key":"a","target":"exists","op":"=","value":false}],"success":[{"op":"put","key":"a","value":"1"}]}`
 
 // decodeTxn reads the body of POST /txn.
-func decodeTxn(body []byte, l fsm.Limits) (*commandpb.Txn, error) {
+func decodeTxn(body []byte, l fsm.Limits, bulk bool) (*commandpb.Txn, error) {
 	if err := checkSyntax(body); err != nil {
 		return nil, err
 	}
@@ -47,7 +60,7 @@ func decodeTxn(body []byte, l fsm.Limits) (*commandpb.Txn, error) {
 	if err := strictjson.Decode(body, &t); err != nil {
 		return nil, stepFailure("the transaction", err)
 	}
-	txn := &commandpb.Txn{}
+	txn := &commandpb.Txn{Bulk: bulk}
 	for i, raw := range t.Compare {
 		var c api.Compare
 		name := fmt.Sprintf("compare[%d]", i)
@@ -70,7 +83,13 @@ func decodeTxn(body []byte, l fsm.Limits) (*commandpb.Txn, error) {
 	if len(t.Compare)+len(t.Success)+len(t.Failure) == 0 {
 		return nil, badRequest(codeEmptyObject, "the transaction is empty: %s", txnExample)
 	}
-	return txn, checkLength(txn, l)
+	if !bulk {
+		return txn, checkLength(txn, l)
+	}
+	if err := fsm.CheckBulk(txn); err != nil {
+		return nil, badRequest(codeUnsupportedParameter, "%v", err)
+	}
+	return txn, checkLength(&commandpb.Txn{Compare: txn.Compare}, l)
 }
 
 func checkLength(t *commandpb.Txn, l fsm.Limits) error {

@@ -40,6 +40,19 @@ func TestTxn(t *testing.T) {
 	})
 }
 
+func TestBulkTxn(t *testing.T) {
+	const bulk, write = "/txn?bulk=true", `{"op":"delete","key":"a"},`
+	many := `{"compare":[{"key":"b","target":"exists","op":"=","value":false}],"success":[` + strings.Repeat(write, 5000) + `{"op":"put","key":"b","value":"1"}]}`
+	run(t, New(newStateNode(), Options{}), []step{
+		{"POST", "/txn", "", many, 413, codeTooManyOperations, ""},
+		{"POST", bulk, "", many, 200, `{"revision":1,"succeeded":true,"results":[]}`, ""},
+		{"POST", bulk, "", many, 200, `{"revision":1,"succeeded":false,"results":[]}`, ""},
+		{"POST", bulk, "", `{"success":[` + strings.Repeat(`{},`, 5000) + `{}]}`, 413, codeTooManyOperations, ""},
+		{"POST", bulk, "", `{"success":[` + write + `{"op":"get","key":"a"}]}`, 400, codeUnsupportedParameter, ""},
+		{"POST", bulk, "", `{"failure":[{"op":"delete","key":"a"}]}`, 400, codeUnsupportedParameter, ""},
+	})
+}
+
 // A transaction can return previous values, and read and compare ranges.
 func TestTxnReturnsRangesAndPreviousValues(t *testing.T) {
 	h := New(newStateNode(), Options{})
@@ -130,7 +143,7 @@ func FuzzTxn(f *testing.F) {
 	f.Add([]byte(`{"success":[{"op":"delete_range","key":"YQ==","to":"","encoding":"base64"}, {"op":"get","key":"\ud83d\ude00"}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		limits := fsm.New().Limits()
-		txn, err := decodeTxn(body, limits)
+		txn, err := decodeTxn(body, limits, false)
 		if err != nil {
 			if status := asFailure(err).status; status != 400 && status != 413 {
 				t.Fatalf("%q: %d %v", body, status, err)
@@ -148,7 +161,7 @@ func FuzzTxn(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := decodeTxn(text, limits)
+		again, err := decodeTxn(text, limits, false)
 		if err != nil || !reflect.DeepEqual(again.String(), txn.String()) {
 			t.Fatalf("%q: got %v, %v, want %v", text, again, err, txn)
 		}

@@ -1291,7 +1291,10 @@ type Txn struct {
 	Failure []*Operation           `protobuf:"bytes,3,rep,name=failure,proto3" json:"failure,omitempty"`
 	// The transaction can read 128 MiB instead of 16 MiB. Only the outermost transaction's flag
 	// counts. Since version 5.
-	LargeAnswer   bool `protobuf:"varint,4,opt,name=large_answer,json=largeAnswer,proto3" json:"large_answer,omitempty"`
+	LargeAnswer bool `protobuf:"varint,4,opt,name=large_answer,json=largeAnswer,proto3" json:"large_answer,omitempty"`
+	// success can have any number of operations, which only put or delete one key each and have no
+	// results, and failure has none. Only the outermost transaction's flag counts. Since version 12.
+	Bulk          bool `protobuf:"varint,5,opt,name=bulk,proto3" json:"bulk,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1350,6 +1353,13 @@ func (x *Txn) GetFailure() []*Operation {
 func (x *Txn) GetLargeAnswer() bool {
 	if x != nil {
 		return x.LargeAnswer
+	}
+	return false
+}
+
+func (x *Txn) GetBulk() bool {
+	if x != nil {
+		return x.Bulk
 	}
 	return false
 }
@@ -2287,7 +2297,10 @@ type Revert struct {
 	Partial bool `protobuf:"varint,5,opt,name=partial,proto3" json:"partial,omitempty"`
 	// The target is a time that lies somewhere from revision to this one; what changed in between is
 	// unknown. 0 means that the target is revision itself. Since version 9.
-	LastRevision  uint64 `protobuf:"varint,6,opt,name=last_revision,json=lastRevision,proto3" json:"last_revision,omitempty"`
+	LastRevision uint64 `protobuf:"varint,6,opt,name=last_revision,json=lastRevision,proto3" json:"last_revision,omitempty"`
+	// Revert only what the next revision after revision has changed, and keep later changes of other
+	// keys. It excludes the three fields above. Since version 12.
+	Change        bool `protobuf:"varint,7,opt,name=change,proto3" json:"change,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2362,6 +2375,13 @@ func (x *Revert) GetLastRevision() uint64 {
 		return x.LastRevision
 	}
 	return 0
+}
+
+func (x *Revert) GetChange() bool {
+	if x != nil {
+		return x.Change
+	}
+	return false
 }
 
 // Purge removes the earlier versions of the keys in [from, to) from the history and the journal.
@@ -4851,12 +4871,13 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x06action\"\b\n" +
 	"\x06Delete\"\x1d\n" +
 	"\vDeleteRange\x12\x0e\n" +
-	"\x02to\x18\x01 \x01(\fR\x02to\"\xce\x01\n" +
+	"\x02to\x18\x01 \x01(\fR\x02to\"\xe2\x01\n" +
 	"\x03Txn\x124\n" +
 	"\acompare\x18\x01 \x03(\v2\x1a.keyval.command.v1.CompareR\acompare\x126\n" +
 	"\asuccess\x18\x02 \x03(\v2\x1c.keyval.command.v1.OperationR\asuccess\x126\n" +
 	"\afailure\x18\x03 \x03(\v2\x1c.keyval.command.v1.OperationR\afailure\x12!\n" +
-	"\flarge_answer\x18\x04 \x01(\bR\vlargeAnswer\"\xc7\x03\n" +
+	"\flarge_answer\x18\x04 \x01(\bR\vlargeAnswer\x12\x12\n" +
+	"\x04bulk\x18\x05 \x01(\bR\x04bulk\"\xc7\x03\n" +
 	"\aCompare\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12?\n" +
 	"\brelation\x18\x02 \x01(\x0e2#.keyval.command.v1.Compare.RelationR\brelation\x12\x16\n" +
@@ -4932,14 +4953,15 @@ const file_command_commandpb_command_proto_rawDesc = "" +
 	"\x05renew\x18\x01 \x01(\v2\x17.keyval.command.v1.NoopH\x00R\x05renew\x12\x1a\n" +
 	"\arelease\x18\x02 \x01(\x04H\x00R\arelease\x12\x1d\n" +
 	"\tmax_bytes\x18\x03 \x01(\x04H\x00R\bmaxBytesB\b\n" +
-	"\x06change\"\xb4\x01\n" +
+	"\x06change\"\xcc\x01\n" +
 	"\x06Revert\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12+\n" +
 	"\x11expected_revision\x18\x04 \x01(\x04R\x10expectedRevision\x12\x18\n" +
 	"\apartial\x18\x05 \x01(\bR\apartial\x12#\n" +
-	"\rlast_revision\x18\x06 \x01(\x04R\flastRevision\"+\n" +
+	"\rlast_revision\x18\x06 \x01(\x04R\flastRevision\x12\x16\n" +
+	"\x06change\x18\a \x01(\bR\x06change\"+\n" +
 	"\x05Purge\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\fR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\fR\x02to\"|\n" +

@@ -118,6 +118,9 @@ var entryRows = []row{
 	{11, refuse, "Announcement", "replaces drained"},
 	{11, refuse, "Command", "age_leases"},
 	{11, refuse, "AgeLeases", "term elapsed_ms"},
+
+	{12, refuse, "Revert", "change"},
+	{12, refuse, "Txn", "bulk"},
 }
 
 // snapshotRows covers snapshot.proto. A state of an older version must leave these fields empty, which

@@ -299,15 +299,63 @@ func settingsFile(n int, value string) string {
 }
 
 func TestLargeImportIsOneRevision(t *testing.T) {
-	const most = 1144
 	play(t, serveInMemory(t),
-		step{"import -prefix p/" + settingsFile(most, "old"), `1144 added.*, revision 1;`},
-		step{"import -prefix p/ -prune" + settingsFile(most+1, "new"), `nothing was stored, because -prune needs a single transaction.*max_operations=1145\nexit code 1`},
+		step{"import -prefix p/" + settingsFile(3000, "old"), `3000 added.*, revision 1;`},
+		step{"import -prefix p/ -prune" + settingsFile(5, strings.Repeat("x", 1<<20)), `nothing was stored, because -prune needs a single transaction.*4MiB\nexit code 1`},
 		step{"import -prefix p/ -prune -batch 100" + settingsFile(200, "new"), `nothing was stored.*because of -batch\nexit code 1`},
-		step{"import -prefix p/ -prune" + settingsFile(200, "new"), `200 changed, 0 unchanged\) and deleted 944, revision 2; .*\n  keyval revert -prefix p/ -to r1 -expect 2`},
+		step{"import -prefix p/ -prune" + settingsFile(200, "new"), `200 changed, 0 unchanged\) and deleted 2800, revision 2; .*\n  keyval revert -prefix p/ -change r2`},
 		step{"list -count p/", `^200\n`},
-		step{"revert -prefix p/ -to r1 -expect 2", `1144 written`},
-		step{"import -prefix p/" + settingsFile(most+1, "new"), `(?s)not atomic.*revisions 4 to 12`})
+		step{"revert -prefix p/ -change r2", `3000 written, 0 deleted\), revision 3`})
+}
+
+// While the format is held, imports and reverts are ordinary transactions.
+func TestImportAndRevertInFormat11(t *testing.T) {
+	play(t, serveInMemory(t, func(cfg *server.Config) { cfg.MaxFormat = 11 }),
+		step{"import -prefix p/" + settingsFile(200, "old"), `(?s)not atomic.*max_operations=200.*revisions 1 to 2.*-to r0 -expect 2`},
+		step{"import -prefix p/ -prune" + settingsFile(200, "new"), `-prune needs a single transaction.*\nexit code 1`},
+		step{"import -prefix p/" + settingsFile(2, "new"), `(?s)revision 3;.*-change r3`},
+		step{"revert -change r3 -dry-run", `would revert 2 keys`},
+		step{"revert -change r3", `reverted 2 keys of r3 \(2 written, 0 deleted\), revision 4`},
+		step{"revert -change r3", `already have their earlier values; 2 keys changed again.*"revert r3".*\nexit code 3`},
+		step{"put p/s0000 old", `revision 5`},
+		step{"revert -change r4", `1 key changed again: "p/s0000" in r5.*\nexit code 3`},
+		step{"del -prefix p/", `revision 6`},
+		step{"revert -change r6 -dry-run", `until all nodes are upgraded.*keyval revert -prefix p/ -to r5 -dry-run.*\nexit code 1`},
+		step{"revert -change r6", `until all nodes are upgraded.*\nexit code 1`})
+}
+
+// The journal has no deletion of a key whose lease has ended.
+func TestRevertOfOldChangeSkipsEndedLease(t *testing.T) {
+	for _, format := range []uint32{11, 12} {
+		node := serveInMemory(t, func(cfg *server.Config) { cfg.MaxFormat = format })
+		playAll(t, node, "settings history_revisions=1", "put a old", "put -ttl 1h a leased", "del a", "put b 1", "put b 2")
+		play(t, node, step{"revert -change r2", `(?s)skipped 1 key with a lease.*nothing to revert`}, step{"list -count", `^1\n`})
+	}
+}
+
+// A deleted folder returns at one revision, with a few requests, from the history and from the journal.
+func TestRevertOfLargeDeletion(t *testing.T) {
+	for _, history := range []string{"100", "1"} {
+		node := serveInMemory(t)
+		var requests atomic.Int32
+		proxy := " -endpoints " + intercept(t, node, func(http.ResponseWriter, *http.Request) bool { return requests.Add(1) < 0 })
+		playAll(t, node, "settings history_revisions="+history, "import -prefix p/"+settingsFile(2000, "old"))
+		play(t, node,
+			step{"del -prefix p/", `keyval: to undo this, run: keyval revert -prefix p/ -change r2 -endpoints`},
+			step{"put p/new 1", `revision 3`},
+			step{"put p/s0001 old", `revision 4`},
+			step{"quota set p/ 1KiB", `1KiB`},
+			step{"revert -change r2 -dry-run", `quota.*\nexit code 1`},
+			step{"revert -change r2", `quota.*\nexit code 1`},
+			step{"quota set p/ 1MiB", `1MiB`},
+			step{"revert -change r2 -dry-run", `would revert 1999 keys`},
+			step{"revert -change r2" + proxy, `reverted 1999 keys of r2 \(1999 written, 0 deleted\), revision 5`},
+			step{"list -count p/", `^2001\n`},
+			step{"revert -change r2" + proxy, `already have their earlier values; 2000 keys changed again.*and 1990 more\nexit code 3`})
+		if n := requests.Load(); n > 60 {
+			t.Errorf("with %s revisions of history: got %d requests, want a few", history, n)
+		}
+	}
 }
 
 // Other clients' keys lie between the file's, and change all the time.

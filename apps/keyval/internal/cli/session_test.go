@@ -163,12 +163,15 @@ func shellWords(t *testing.T, line string) (words []string) {
 }
 
 // serveInMemory runs a node for as long as the test.
-func serveInMemory(t *testing.T) server.Config {
+func serveInMemory(t *testing.T, options ...func(*server.Config)) server.Config {
 	t.Helper()
 	cfg := defaults()
 	cfg.ID, cfg.Dir, cfg.LogStore.Name = "node0", "", plugs.InMemory
 	cfg.HTTPAddr, cfg.RaftAddr = freeAddr(t), freeAddr(t)
 	cfg.Settings = &commandpb.Settings{QuotaBytes: new(uint64(4 << 30))} // the default depends on the machine
+	for _, option := range options {
+		option(&cfg)
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(ctx, cfg, plugs.Builtin(), io.Discard, io.Discard) }()

@@ -105,6 +105,27 @@ func testUpgradeIsUndone(t *testing.T, release string) {
 	holder.expectTooNewFor(old)
 }
 
+// A member that arrives with -max-format after the upgrade has been completed works as any other.
+func TestMaxFormatAfterUpgrade(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 2, fast...)
+	o.awaitFormat(command.Version)
+	joined := o.node(fmt.Sprint("-max-format=", releases[lastRelease]))
+	joined.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
+	o.members(o.nodes...)
+	moved := o.nodes[1]
+	kill9(moved)
+	moved.env, moved.raddr = []string{holdFormatOf(lastRelease)}, freeAddr(t)
+	moved.start()
+	o.members(o.nodes...)
+	for _, n := range []*node{joined, moved} {
+		await(t, "the warning", func() error { return hasLogged(n.process, "already newer than -max-format") })
+		o.makeLeader(n)
+		n.put(n.id, "led")
+	}
+	o.awaitFormat(command.Version)
+}
+
 // A cluster that was converted from etcd with its format held can return to a recent release.
 func TestMaxFormatWithEtcdFlags(t *testing.T) {
 	t.Parallel()
@@ -306,6 +327,7 @@ func (h *heldCluster) use() {
 		h.must(binary, args...)
 	}
 	h.acked["team/secret"] = "new"
+	h.must(binary, "revert", "-change", strings.TrimPrefix(h.must(binary, "put", "team/secret", "wrong"), "revision "))
 	h.write(func(w *writes) { h.restart(h.leader(), binary, w) })
 	await(h.t, "a lease to expire", func() error { return h.leader().lacks("brief") })
 

@@ -48,8 +48,8 @@ are recreated, and keys that were created since are deleted. Keys with a lease a
 in the meantime, that command changes nothing, lists the keys and exits with 3.
 
 With -change, it reverts one revision instead, like git revert: it puts back the keys of that revision,
-or those among them that KEY or -prefix selects, and leaves all other keys alone. If one of them has
-changed again, it changes nothing, names the later change and exits with 3.
+or those among them that KEY or -prefix selects, and leaves all other keys alone. If one of them now
+holds another value, it changes nothing, names the later change and exits with 3.
 
 With -archive, the earlier values come from an archive, and -namespace selects a Kubernetes namespace.
 Such a revert is atomic up to max_operations keys and 4MiB, and warns if it is larger.

@@ -1,18 +1,14 @@
 package history
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/rewrite"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -38,9 +34,6 @@ func (r changeReverter) run(ctx context.Context, dryRun bool) error {
 		return err
 	}
 	done, err := r.RevertChange(ctx, keys, r.revision, client.RevertOptions{DryRun: dryRun})
-	if err == nil && dryRun {
-		err = r.checkFits(ctx, done.Keys)
-	}
 	if err != nil {
 		return r.failure(ctx, done, err)
 	}
@@ -48,25 +41,6 @@ func (r changeReverter) run(ctx context.Context, dryRun bool) error {
 		return cmdline.Usagef("nothing was reverted, because %s", session.PrefixAdvice(r.Args[0]))
 	}
 	return r.report(done, dryRun)
-}
-
-var errTooLargeForTransaction = errors.New("too large for one transaction")
-
-// checkFits returns the error that the cluster would return for the size of the transaction.
-func (r changeReverter) checkFits(ctx context.Context, keys []api.Difference) error {
-	limits, err := replace.ReadLimits(ctx, r.Session)
-	if err != nil {
-		return err
-	}
-	var writes []rewrite.Change
-	for _, d := range keys {
-		writes = append(writes, rewrite.Change{Key: d.Key, Now: d.After, Want: d.Before})
-	}
-	batches, _, err := rewrite.Divide(writes, limits.Settings)
-	if len(batches) > 1 {
-		return errTooLargeForTransaction
-	}
-	return err
 }
 
 // failure says why nothing was reverted, and names the revert of the whole range.
@@ -84,10 +58,14 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 		return session.WithHint(session.Failure(ctx, err), "nothing was reverted: add -prefix to revert the part that you may read and write")
 	case refused.Code == "future_revision":
 		return cmdline.Usagef("nothing was reverted, because r%d does not exist yet; keyval history lists the revisions", r.revision)
-	case len(done.Later) > 0 && r.isReverted(ctx, done.Keys):
-		return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("nothing was reverted, because the keys of r%d already have their earlier values; %s", r.revision, laterChanges(done.Later))}
+	case errors.Is(err, client.ErrConflict) && len(done.Keys) == 0 && len(done.Later) == 0:
+		return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("nothing was reverted, because the keys of r%d already have their earlier values", r.revision)}
+	case errors.Is(err, client.ErrConflict) && len(done.Keys) == 0:
+		return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("nothing was reverted, because the keys of r%d already have their earlier values; %s", r.revision, laterChanges(done.Later, refused.Count))}
 	case len(done.Later) > 0:
-		code, why = session.ExitNotMet, laterChanges(done.Later)
+		code, why = session.ExitNotMet, laterChanges(done.Later, refused.Count)
+	case errors.Is(err, client.ErrConflict) && refused.Count > 0:
+		code, why = session.ExitNotMet, session.KeyCount(uint64(refused.Count))+" changed again: "+session.KeyNames(refused.KeyNames(), refused.Count)
 	case errors.Is(err, client.ErrConflict):
 		code, why = session.ExitNotMet, session.Cause(err)
 	case errors.Is(err, client.ErrHistoryIncomplete), errors.Is(err, client.ErrBeforeHistory):
@@ -97,33 +75,21 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 		}
 	case refused.Code == "value_too_large":
 		return revertFailure(err)
-	case errors.Is(err, errTooLargeForTransaction), refused.Code == "too_many_operations", refused.Status == http.StatusRequestEntityTooLarge:
-		why = fmt.Sprintf("r%d changed more than one transaction can, which is max_operations keys and 4MiB", r.revision)
+	case refused.Code == "too_many_operations", refused.Code == "body_too_large":
+		why = fmt.Sprintf("r%d changed more than max_operations keys or 4MiB, which is the limit until all nodes are upgraded and run without -max-format", r.revision)
 	default:
 		return err
 	}
 	more := fmt.Sprintf("-to r%d -dry-run", r.revision-1)
 	if r.target.all && !r.cmd.Flag("-all").Given() {
 		scope := "-all"
-		knowsKeys := len(done.Later) > 0 || errors.Is(err, errTooLargeForTransaction) || refused.Code == "too_many_operations"
-		if folder := commonFolder(done.Keys); knowsKeys && folder != "" {
+		if folder := commonFolder(done.Keys); folder != "" {
 			scope = "-prefix " + shellword.Quote(folder)
 		}
 		more = scope + " " + more
 	}
 	return cmdline.ExitError{Code: code, Err: fmt.Errorf("nothing was reverted, because %s; to revert all changes from r%d on, later ones too, begin with: %s",
 		why, r.revision, r.command(more, "change", "m"))}
-}
-
-// isReverted reports whether all keys are known to be as they were before the revision.
-func (r changeReverter) isReverted(ctx context.Context, keys []api.Difference) bool {
-	return !slices.ContainsFunc(keys, func(d api.Difference) bool {
-		now, err := r.Get(ctx, d.Key)
-		if d.Before == nil {
-			return !errors.Is(err, client.ErrNotFound)
-		}
-		return err != nil || !bytes.Equal(now.Value, d.Before.Value)
-	})
 }
 
 // commonFolder returns the longest prefix of sorted keys that ends in a slash.
@@ -138,10 +104,10 @@ func commonFolder(keys []api.Difference) string {
 	return folder[:strings.LastIndexByte(folder, '/')+1]
 }
 
-func laterChanges(later []api.Change) string {
-	const listed = 10
+// laterChanges describes the later changes of the first of count keys.
+func laterChanges(later []api.Change, count int) string {
 	var all []string
-	for _, c := range later[:min(len(later), listed)] {
+	for _, c := range later {
 		text := fmt.Sprintf("%q in r%d", c.Key, c.Revision)
 		if c.Author != "" {
 			text += fmt.Sprintf(" by %q", c.Author)
@@ -151,10 +117,10 @@ func laterChanges(later []api.Change) string {
 		}
 		all = append(all, text)
 	}
-	if len(later) > listed {
-		all = append(all, fmt.Sprintf("and %d more", len(later)-listed))
+	if count > len(later) {
+		all = append(all, fmt.Sprintf("and %d more", count-len(later)))
 	}
-	return session.KeyCount(uint64(len(later))) + " changed again: " + strings.Join(all, ", ")
+	return session.KeyCount(uint64(max(count, len(later)))) + " changed again: " + strings.Join(all, ", ")
 }
 
 // command returns this command's line, with more flags and without some.

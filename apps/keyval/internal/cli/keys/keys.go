@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -268,6 +270,7 @@ func (f *conditionFlags) conditions() ([]client.Condition, error) {
 
 const delAbout = `Deleting a missing key is not an error unless you pass -if-present. With -prefix, or -from
 and -to, all keys in the range are deleted at one revision. An empty -from or -to is an open end.
+The command that undoes this is printed on standard error.
 
 Lock keys begin with _locks/ and election keys with _elections/. Deleting one takes the lock or
 leadership from its holder immediately, and the holder is named on standard error.
@@ -279,7 +282,7 @@ func delCommand() *cmdline.Command {
 	var cond conditionFlags
 	var all bool
 	flags := append([]*cmdline.Setting{{Name: "all", NoEnv: true, Usage: "all keys", Parse: cmdline.Bool(&all)}}, cond.settings()[1:]...) // without -if-absent
-	return session.Define(&cmdline.Command{
+	cmd := &cmdline.Command{
 		Name: "del", Args: "[KEY]", Summary: "delete a key or a range of keys",
 		Aliases: []string{"delete"},
 		About:   cmdline.Prose(delAbout),
@@ -290,7 +293,8 @@ func delCommand() *cmdline.Command {
   keyval del -prefix sessions/
 `,
 		Flags: append(keyRange.Settings(), flags...),
-	}, session.Action{
+	}
+	return session.Define(cmd, session.Action{
 		Formats: []session.Format{session.FormatTable, session.FormatJSON, session.FormatRaw}, Message: true,
 		Run: func(ctx context.Context, s *session.Session) error {
 			keys, named, err := keyRange.KeysOr(s, client.Key)
@@ -330,9 +334,32 @@ func delCommand() *cmdline.Command {
 			if err == nil && done.Deleted == 0 && s.MayLookBelow() {
 				err = s.CheckFolder(ctx)
 			}
-			return s.ExplainMissingKey(ctx, s.Deleted(done, err), client.Linearizable())
+			if err := s.Deleted(done, err); err != nil {
+				return s.ExplainMissingKey(ctx, err, client.Linearizable())
+			}
+			if !single && done.Deleted > 0 && s.Format == session.FormatTable {
+				err = s.Stdout.Flush()
+				s.Note("to undo this, run: %s", undoDeletion(s, cmd, &keyRange, done.Revision))
+			}
+			return err
 		},
 	})
+}
+
+// undoDeletion returns the command that reverts the deletion of a range. It names a prefix of the range if
+// there is one, because the revert needs permission to read all keys that it looks at.
+func undoDeletion(s *session.Session, cmd *cmdline.Command, keys *session.RangeFlags, revision uint64) string {
+	folder := keys.ByFrom.String()
+	for !strings.HasPrefix(keys.ByTo.String(), folder) {
+		folder = folder[:len(folder)-1]
+	}
+	words := []string{"keyval revert"}
+	if folder = folder[:strings.LastIndexByte(folder, '/')+1]; folder != "" {
+		words = append(words, "-prefix", shellword.Quote(folder))
+	} else if keys.Prefix != "" {
+		words = append(words, session.FlagText(keys.ByPrefix))
+	}
+	return strings.Join(slices.Concat(words, []string{fmt.Sprint("-change r", revision)}, s.ConnectionFlags(cmd)), " ")
 }
 
 // holders returns the clients that would lose a lock or leadership if keys were deleted. Call it

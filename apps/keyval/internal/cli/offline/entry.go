@@ -245,6 +245,9 @@ func viewCommand(c *pb.Command) commandView {
 		return commandView{Op: "hold_history", Detail: holdWords(op.HoldHistory)}
 	case *pb.Command_Revert:
 		r := op.Revert
+		if r.GetChange() {
+			return commandView{Op: "revert", Detail: fmt.Sprintf("from=%q to=%q change=%d", r.GetFrom(), r.GetTo(), r.GetRevision()+1)}
+		}
 		return commandView{Op: "revert", Detail: fmt.Sprintf("from=%q to=%q revision=%d expected=%d partial=%v", r.GetFrom(), r.GetTo(), r.GetRevision(), r.GetExpectedRevision(), r.GetPartial())}
 	case *pb.Command_Purge:
 		return commandView{Op: "purge", Detail: fmt.Sprintf("from=%q to=%q", op.Purge.GetFrom(), op.Purge.GetTo())}

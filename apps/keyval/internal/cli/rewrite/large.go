@@ -3,42 +3,41 @@ package rewrite
 import (
 	"context"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
 
-// nestedOperations is how many operations all nested transactions can have together, unless
-// max_operations is higher.
-const nestedOperations = 1024
-
-// Combine returns one transaction with all writes, or nil if none can hold them. It nests the writes
-// that max_operations has no room for. Their own conditions have no room either, so guards replace them.
-func Combine(writes []Change, guards []api.Compare, limits map[string]uint64) *api.TxnRequest {
-	var rest []api.Operation
+// Combine returns one bulk transaction with all writes, or nil if they do not fit into a request or the
+// cluster's format has none. Their own conditions have no room, so guards replace them. A format of 0 is
+// unknown, and left to the cluster.
+func Combine(c *client.Client, writes []Change, guards []api.Compare, format uint32) *client.Txn {
+	var operations []api.Operation
 	for _, w := range writes {
-		rest = append(rest, w.operation())
+		operations = append(operations, w.operation())
 	}
-	limit := int(limits["max_operations"])
-	txn := &api.TxnRequest{Compare: guards}
-	for room := max(nestedOperations, limit); len(txn.Success)+len(rest) > limit; {
-		n := min(limit, room, len(rest))
-		if n == 0 {
-			return nil
-		}
-		txn.Success = append(txn.Success, api.Operation{Op: api.OpTxn, Txn: &api.TxnRequest{Success: rest[:n]}})
-		rest, room = rest[n:], room-n
-	}
-	if txn.Success = append(txn.Success, rest...); requestBytes(txn) > transactionBytes {
+	if format != 0 && format < api.BulkVersion || requestBytes(guards, operations) > transactionBytes {
 		return nil
 	}
-	return txn
+	return c.Txn().Bulk().If(guards...).Then(operations...)
+}
+
+// CanRevert reports whether keyval revert -change can undo writes that were committed at a revision.
+func CanRevert(writes []Change, revision uint64, limits map[string]uint64, format uint32) bool {
+	if format >= api.RevertChangeVersion {
+		return true
+	}
+	var back []Change
+	for _, w := range writes {
+		back = append(back, Change{Key: w.Key, Now: &api.KeyValue{ModRevision: revision}, Want: w.Now})
+	}
+	batches, _, _ := Divide(back, limits)
+	return len(batches) == 1
 }
 
 // Commit runs a transaction without a failure branch. It returns [client.ErrConflict] if a condition
 // does not hold.
-func Commit(ctx context.Context, s *session.Session, txn *api.TxnRequest) (revision uint64, err error) {
-	done, err := s.Txn().If(txn.Compare...).Then(txn.Success...).Commit(ctx)
+func Commit(ctx context.Context, txn *client.Txn) (revision uint64, err error) {
+	done, err := txn.Commit(ctx)
 	if err == nil && !done.Succeeded {
 		err = client.ErrConflict
 	}

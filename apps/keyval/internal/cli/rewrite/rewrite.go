@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
@@ -57,7 +56,7 @@ func Divide(writes []Change, limits map[string]uint64) (batches [][]Change, why 
 	if total > transactionBytes {
 		return batches, fmt.Sprintf("it takes %d transactions, because one holds at most 4MiB", len(batches)), nil
 	}
-	return batches, fmt.Sprintf("it takes %d transactions; to make it one, first run keyval settings max_operations=%d", len(batches), len(writes)), nil
+	return batches, fmt.Sprintf("it takes %d transactions; one needs the setting max_operations=%d", len(batches), len(writes)), nil
 }
 
 // ConditionsThatFit returns as many further conditions as a batch's transaction has room for.
@@ -85,11 +84,11 @@ func CommitRewrites(ctx context.Context, s *session.Session, batch []Change, als
 		done, err := s.Put(ctx, w.Key, w.Want.Value, unchanged)
 		return done.Revision, err
 	}
-	txn := &api.TxnRequest{Compare: slices.Clone(also)}
+	txn := s.Txn().If(also...)
 	for _, w := range batch {
-		txn.Compare, txn.Success = append(txn.Compare, w.Condition()), append(txn.Success, w.operation())
+		txn.If(w.Condition()).Then(w.operation())
 	}
-	return Commit(ctx, s, txn)
+	return Commit(ctx, txn)
 }
 
 // IsConflict reports whether a write definitely failed its condition.

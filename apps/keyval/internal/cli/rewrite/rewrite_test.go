@@ -40,16 +40,25 @@ func TestConditionsThatFitBySize(t *testing.T) {
 	}
 }
 
-func TestCombineHasLimits(t *testing.T) {
+func TestCombineNeedsRoomAndVersion(t *testing.T) {
 	for _, tt := range []struct {
-		limit      uint64
-		most, size int
-	}{{1, 1, 0}, {2, 4, 0}, {128, 1144, 0}, {2000, 3999, 0}, {128, 3, transactionBytes / 4}} {
-		limits := map[string]uint64{"max_operations": tt.limit}
-		writes := slices.Repeat([]Change{rewriteOfSize("a", tt.size)}, tt.most+1)
-		if Combine(writes[1:], nil, limits) == nil || Combine(writes, nil, limits) != nil {
-			t.Errorf("with max_operations=%d, want room for exactly %d writes of %d bytes", tt.limit, tt.most, tt.size)
+		format  uint32
+		n, size int
+		want    bool
+	}{
+		{12, 50_000, 1, true}, {0, 200, 1, true}, {11, 200, 1, false},
+		{12, 3, transactionBytes / 4, true}, {12, 4, transactionBytes / 4, false},
+	} {
+		if got := Combine(nil, slices.Repeat([]Change{rewriteOfSize("a", tt.size)}, tt.n), nil, tt.format) != nil; got != tt.want {
+			t.Errorf("%d writes of %d bytes in format %d: got %t, want %t", tt.n, tt.size, tt.format, got, tt.want)
 		}
+	}
+}
+
+func TestCanRevertByVersion(t *testing.T) {
+	limits, writes := map[string]uint64{"max_operations": 1}, []Change{rewriteOfSize("a", 1), rewriteOfSize("b", 1)}
+	if !CanRevert(writes, 7, limits, 12) || CanRevert(writes, 7, limits, 11) || !CanRevert(writes[:1], 7, limits, 11) {
+		t.Error("want that only format 11 limits a revert to one transaction")
 	}
 }
 

@@ -40,9 +40,9 @@ The input may be compressed with gzip or zstd. It is UTF-8, unless it has a byte
 permanent. Empty input is an error. If an import fails or is interrupted, run the same command again to finish it.
 
 With -prefix, import compares the file with the keys under the prefix, and writes only those that differ.
-With -prune, it also deletes those that the file lacks, unless they have a lease. By default it changes up to
-1,144 keys and 4MiB at one revision; a larger import warns, or with -prune is refused. It lists the keys,
-and prints the command that undoes it. Only -dry-run shows values. See docs/cli.md.
+With -prune, it also deletes those that the file lacks, unless they have a lease. It changes up to 4MiB at one
+revision; a larger import warns, or with -prune is refused. It lists the keys, and prints the command that
+undoes it. Only -dry-run shows values. See docs/cli.md.
 
 Without -prefix, import writes every key, in batches, and warns of values that it overwrites. A file's
 syntax is checked in full before anything is stored; standard input is stored as it arrives. The cluster's

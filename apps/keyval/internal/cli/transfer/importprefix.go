@@ -35,6 +35,7 @@ type prefixImporter struct {
 	prefix string
 	dryRun bool
 	prune  bool
+	format uint32 // the cluster's, or 0 if that is unknown
 
 	file    rewrite.KeySet  // with the prefix
 	skipped map[string]bool // the file's other keys, which have a lease
@@ -49,7 +50,7 @@ type importPlan struct {
 	revision  uint64 // at which the keys were read
 	writes    []rewrite.Change
 	batches   [][]rewrite.Change // the writes, in transactions
-	combined  *api.TxnRequest    // the only transaction, if its writes are too many for a condition each
+	combined  *client.Txn        // the only transaction, if its writes are too many for a condition each
 	unchanged []api.Compare      // for each key that needs no write, the condition that this still holds
 	extra     []string           // keys that the file lacks, and that stay
 }
@@ -62,6 +63,7 @@ func (p *prefixImporter) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.format = p.AnyStatus(ctx).MinVersion
 	for range importAttempts {
 		if err := p.compare(ctx); err != nil {
 			return err
@@ -188,7 +190,7 @@ func (p *prefixImporter) plan(ctx context.Context, limits map[string]uint64) (er
 	}
 	lacksRoom := len(p.batches) > 1 || p.prune && uint64(len(p.writes)) == limits["max_operations"]
 	if lacksRoom && (!p.batch.fixed || len(p.writes) <= p.batch.limit) {
-		if p.combined = rewrite.Combine(p.writes, p.guards(limits["max_operations"]), limits); p.combined != nil {
+		if p.combined = rewrite.Combine(p.Client, p.writes, p.guards(limits["max_operations"]), p.format); p.combined != nil {
 			p.batches = [][]rewrite.Change{p.writes}
 		}
 	}
@@ -252,7 +254,7 @@ func (p *prefixImporter) apply(ctx context.Context, limits map[string]uint64) er
 		var err error
 		switch {
 		case p.combined != nil:
-			revision, err = rewrite.Commit(ctx, p.Session, p.combined)
+			revision, err = rewrite.Commit(ctx, p.combined)
 		case i == 0:
 			also := rewrite.ConditionsThatFit(append(p.pruneGuard(), p.unchanged...), batch, limits)
 			revision, err = rewrite.CommitRewrites(ctx, p.Session, batch, also...)
@@ -316,13 +318,9 @@ func (p *prefixImporter) changedByOthers(ctx context.Context, since uint64, matc
 }
 
 // undoOfAll returns the command that reverts a complete import, if there is one. That is a revert of its
-// only revision, unless the earlier values do not fit into a transaction.
+// only revision, unless the cluster's format is too old to revert one that large.
 func (p *prefixImporter) undoOfAll(ctx context.Context, limits map[string]uint64) string {
-	var back []rewrite.Change
-	for _, w := range p.writes {
-		back = append(back, rewrite.Change{Key: w.Key, Now: &api.KeyValue{ModRevision: p.written.last}, Want: w.Now})
-	}
-	if batches, _, _ := rewrite.Divide(back, limits); p.written.count != 1 || len(batches) != 1 {
+	if p.written.count != 1 || !rewrite.CanRevert(p.writes, p.written.last, limits, p.format) {
 		return p.undo(ctx, fmt.Sprint("-expect ", p.written.last))
 	}
 	return p.revertCommand(fmt.Sprint("-change r", p.written.last))

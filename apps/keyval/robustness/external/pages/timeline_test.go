@@ -459,6 +459,15 @@ func TestRevertRevision(t *testing.T) {
 	if got := value(t, node, "shop/db/host"); got != "db1" {
 		t.Errorf("after the conflict the host is %q, want db1", got)
 	}
+
+	// Only contents count.
+	ask(t, "PUT", node+"/key/shop/db/port", "5432")
+	p = open(t, page(c, 0, "timeline"))
+	p.sees("Revision 4 changed 3 keys at once")
+	p.click("Revert together")
+	p.sees("This writes 3 keys.")
+	p.confirm()
+	p.sees("Reverted 3 keys of revision 4 in revision 7.")
 }
 
 // The heading of a revision accounts for all its keys, wherever they are listed.

@@ -24,32 +24,37 @@ export function revertRevision(revision, prefix, done) {
   const scope = `${prefix ? ` under ${name(prefix)}` : ''}${canReadAll(prefix) ? '' : ' and that you can read'}`
   /** @type {Difference[]} */
   let keys = []
+  let direct = false // the cluster reverts the revision itself, so the page sends no transaction
   openDialog(`Revert revision ${revision}?`, ({ allow, closed }) => {
     const check = async () => {
       allow(false)
       try {
         const all = await changesOf(revision, prefix, closed)
         keys = all.filter((d) => !d.before?.lease && !d.after?.lease)
-        const deleted = keys.filter((d) => !d.before).length
-        const later = (await Promise.all(keys.map((d) => laterChange(d, revision, closed)))).filter(Boolean)
-        if (later.length > 0) {
+        const plan = await dryRun(keys, revision, closed)
+        direct = plan.direct
+        if (plan.later.length > 0) {
           show(preview, el('div.notice.bad', { role: 'alert' }, el('strong', null, 'These keys have changed again, so nothing can be reverted:'),
-            el('ul', null, later.slice(0, shownKeys))))
+            el('ul', null, plan.later.slice(0, shownKeys))))
         } else {
-          show(preview, ...planView({ written: keys.length - deleted, deleted, skipped: all.length - keys.length, differences: all.slice(0, shownKeys) }))
+          show(preview, ...planView({ ...plan, skipped: all.length - keys.length, differences: all.slice(0, shownKeys) }))
         }
-        allow(keys.length > 0 && later.length === 0)
+        allow(keys.length > 0 && plan.later.length === 0)
       } catch (err) {
         show(preview, el('p.notice.bad', { role: 'alert' }, `${sentence(messageOf(err))}.`))
       }
     }
     const submit = async () => {
-      const response = await call('/txn', { method: 'POST', body: transaction(keys, revision), message: message.text() || `revert r${revision}` })
-      if (!response.succeeded) {
+      const [path, body] = direct ? [revertPath(keys), { change: revision }] : ['/txn', transaction(keys, revision)]
+      const response = await call(path, { method: 'POST', body, message: message.text() || `revert r${revision}`, timeout: 60_000 }).catch((err) => {
+        if (!(err instanceof Problem) || err.code !== 'changed') throw err
+        return { succeeded: false }
+      })
+      if (response.succeeded === false) {
         await check()
         return false
       }
-      const text = `Reverted ${count(keys.length, 'key')} of revision ${revision} in revision ${response.revision}.`
+      const text = `Reverted ${count(direct ? response.written + response.deleted : keys.length, 'key')} of revision ${revision} in revision ${response.revision}.`
       announce(text)
       done({ text, after: revision - 1, before: response.revision }, new Set(keys.map((d) => d.key)))
       return true
@@ -61,7 +66,7 @@ export function revertRevision(revision, prefix, done) {
 }
 
 /**
- * Reads the differences that a revision made. They must fit into one transaction.
+ * Reads the differences that a revision made.
  * @param {number} revision
  * @param {Bytes} prefix
  * @param {AbortSignal} signal
@@ -69,9 +74,7 @@ export function revertRevision(revision, prefix, done) {
  */
 async function changesOf(revision, prefix, signal) {
   const tooOld = new Error(`this revision has left the recent history: run keyval revert -change r${revision}${prefix && ' with your prefix as -prefix'}, which can look further back`)
-  const settings = await call('/settings', { signal })
   const all = []
-  let bytes = 0
   for (const range of readableIn(prefix)) {
     for (let cursor = '', more = true; more;) {
       const page = await call(`/diff?${query(range)}&since_revision=${revision - 1}&until_revision=${revision}&consistency=linearizable${cursor}`, { signal })
@@ -79,10 +82,6 @@ async function changesOf(revision, prefix, signal) {
       const items = /** @type {Difference[]} */ (page.items.map(differenceOf))
       if (page.incomplete || items.some((d) => d.unknown)) throw tooOld
       all.push(...items)
-      bytes += items.reduce((sum, d) => sum + 2 * d.key.length + (d.before?.value.length ?? 0), 0)
-      if (all.length > settings.max_operations || bytes > maxBytes) {
-        throw new Error('this revision changed more than one transaction can: enter a prefix, and use Revert all, which also reverts later changes')
-      }
       more = Boolean(page.cursor)
       cursor = `&cursor=${encodeURIComponent(page.cursor)}`
     }
@@ -91,14 +90,46 @@ async function changesOf(revision, prefix, signal) {
 }
 
 const maxBytes = 2.9 * 1024 * 1024 // what a request of 4 MiB holds in base64
+const directFormat = 12 // the first in which the cluster reverts a revision itself
+
+/** @param {Difference[]} keys sorted, and not empty */
+const revertPath = (keys) => `/revert?${query({ from: keys[0].key, to: `${keys[keys.length - 1].key}\0` })}`
 
 /**
- * Describes the newest change of a key after a revision, if there is one.
- * @param {Difference} difference
+ * Returns what a revert of the keys would do, or the later changes that prevent it. It takes a transaction
+ * in an older format, and for a user who cannot write all keys between them.
+ * @param {Difference[]} keys
  * @param {number} revision
  * @param {AbortSignal} signal
  */
-async function laterChange({ key }, revision, signal) {
+async function dryRun(keys, revision, signal) {
+  const laterOf = async (/** @type {Bytes[]} */ names) => (await Promise.all(names.map((key) => laterChange(key, revision, signal)))).filter(Boolean)
+  if (keys.length > 0 && (await call('/status', { signal })).min_command_version >= directFormat) {
+    try {
+      /** @type {{written: number, deleted: number}} */
+      const { written, deleted } = await call(revertPath(keys), { method: 'POST', body: { change: revision, dry_run: true }, signal, readOnly: true })
+      return { direct: true, written, deleted, later: [] }
+    } catch (err) {
+      const later = err instanceof Problem && err.code === 'changed' ? await laterOf(err.keys.slice(0, shownKeys)) : []
+      if (later.length > 0) return { direct: true, written: 0, deleted: 0, later }
+      if (!(err instanceof Problem) || err.status !== 403) throw err
+    }
+  }
+  const bytes = keys.reduce((sum, d) => sum + 2 * d.key.length + (d.before?.value.length ?? 0), 0)
+  if (keys.length > (await call('/settings', { signal })).max_operations || bytes > maxBytes) {
+    throw new Error('this revision changed more than one transaction can: enter a prefix, and use Revert all, which also reverts later changes')
+  }
+  const deleted = keys.filter((d) => !d.before).length
+  return { direct: false, written: keys.length - deleted, deleted, later: await laterOf(keys.map((d) => d.key)) }
+}
+
+/**
+ * Describes the newest change of a key after a revision, if there is one.
+ * @param {Bytes} key
+ * @param {number} revision
+ * @param {AbortSignal} signal
+ */
+async function laterChange(key, revision, signal) {
   const page = await call(`/history?key=${escape(key)}&since_revision=${revision - 1}&limit=1&keys_only=true&consistency=linearizable`, { signal })
   if (page.restores) throw new Error(`the cluster was restored or recovered at revision ${page.restores[0].revision}, so revision ${revision} cannot be reverted alone`)
   const change = page.changes[0]
