@@ -103,6 +103,8 @@ type pastModel struct {
 	frozen   bool          // version 8 has seen a clock that was ahead
 	settled  time.Time     // no time before it is promised; zero until the next write
 
+	wasBehind bool // a clock has been behind by years
+
 	states    map[uint64]keyState
 	revisions []uint64
 	instants  []instant
@@ -268,6 +270,7 @@ func (m *pastModel) setClock() {
 		m.skew, m.frozen = 5*year, true
 	default:
 		m.skew = oneOf(m, -30*year, -2*year, year, 5*year)
+		m.wasBehind = m.wasBehind || m.skew < 0
 		m.promised.withdrawPause(m.quiet.Revision())
 	}
 	m.apply(command.Noop())
@@ -336,6 +339,9 @@ func (m *pastModel) restore() {
 	if b.origin != m.quiet.cluster.id && m.quiet.Revision() > 0 { // the cluster's own past is discarded
 		next.keepShared(m.promised)
 		next.hiddenTo = m.ahead
+	}
+	if m.wasBehind { // by that clock, any instant may lie in what a restore has discarded
+		next.instants = nil
 	}
 	m.promised, m.settled = next, time.Time{}
 	if r := m.apply(command.RestoreBackup(m.index-1, uint64(len(b.file)), false)); r.Err != nil {
@@ -476,6 +482,8 @@ func (m *pastModel) checkUndo(revert *pb.Revert, now, got keyState, err error) {
 		before, after := m.states[revision-1][key], m.states[revision][key]
 		switch {
 		case !in.Contains(key) || sameContents(before, after):
+		case before.Lease != 0 && after.CreateRevision == revision && revision-1 < m.busy.Oldest():
+			doubtful = true // the journal has this key's creation, but not its deletion just before
 		case before.Lease != 0 || after.Lease != 0:
 		case now[key].Lease != 0 && revision-1 < m.busy.Oldest():
 			doubtful = true // the journal may not tell that the revision changed this key
