@@ -8,8 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-
-	"github.com/urfave/cli/v2"
 )
 
 // A Command is the program, one of its commands, or a group of commands. Parsing, help, completion,
@@ -137,42 +135,45 @@ func (c *Call) Root() *Command {
 	return c.parents[len(c.parents)-1]
 }
 
-// dispatch runs the command below root that args names.
+// dispatch runs the command below root that args names. The flags of each command on the way precede its
+// subcommand.
 func (p Process) dispatch(ctx context.Context, root *Command, args []string) error {
-	top := p.parser(root, nil, args[min(1, len(args)):])
-	app := &cli.App{
-		Name: "keyval", Flags: top.Flags, Commands: top.Subcommands, Action: top.Action, OnUsageError: top.OnUsageError,
-		Writer: p.Stdout, ErrWriter: p.Stderr,
-		HideHelp: true, HideHelpCommand: true, HideVersion: true, // we print our own
-		ExitErrHandler: func(*cli.Context, error) {}, // Run prints the error, main exits
+	line := args[min(1, len(args)):]
+	var parents []*Command
+	for cmd, words := root, line; ; {
+		c := &Call{Process: p, Command: cmd, parents: parents, line: line, values: map[*Setting]string{}}
+		var err error
+		if c.Words, err = cmd.parseLeadingFlags(words); err != nil {
+			return c.explain(err)
+		}
+		if len(c.Words) > 0 {
+			if sub := cmd.Subcommand(c.Words[0]); sub != nil {
+				parents, cmd, words = append([]*Command{cmd}, parents...), sub, c.Words[1:]
+				continue
+			}
+		}
+		err = c.run(ctx)
+		if late, ok := errors.AsType[flagError](err); ok {
+			return c.explain(late.error)
+		}
+		return err
 	}
-	return app.RunContext(ctx, args)
 }
 
-// parser converts cmd for urfave/cli, which finds the command and sets the flags before its arguments.
-func (p Process) parser(cmd *Command, parents []*Command, line []string) *cli.Command {
-	call := &Call{Process: p, Command: cmd, parents: parents, line: line, values: map[*Setting]string{}}
-	parser := &cli.Command{
-		Name: cmd.Word(), Aliases: cmd.Aliases, SkipFlagParsing: cmd.Verbatim, HideHelp: true,
-		OnUsageError: func(_ *cli.Context, err error, _ bool) error { return call.explain(err) },
-		Action: func(c *cli.Context) error {
-			call.Words = c.Args().Slice()
-			err := call.run(c.Context)
-			if late, ok := errors.AsType[flagError](err); ok {
-				return call.explain(late.error)
-			}
-			return err
-		},
+// parseLeadingFlags sets the flags at the start of words, and returns the rest.
+func (cmd *Command) parseLeadingFlags(words []string) (rest []string, err error) {
+	if cmd.Verbatim {
+		return words, nil
 	}
+	set := flag.NewFlagSet(cmd.Name, flag.ContinueOnError)
+	set.SetOutput(io.Discard)
 	for _, f := range cmd.Flags {
-		if parser.Flags = append(parser.Flags, &cli.GenericFlag{Name: f.Name, Value: f}); f.Alias != "" {
-			parser.Flags = append(parser.Flags, &cli.GenericFlag{Name: f.Alias, Value: f.named(f.Alias)})
+		if set.Var(f, f.Name, ""); f.Alias != "" {
+			set.Var(f.named(f.Alias), f.Alias, "")
 		}
 	}
-	for _, sub := range cmd.Subcommands {
-		parser.Subcommands = append(parser.Subcommands, p.parser(sub, append([]*Command{cmd}, parents...), line))
-	}
-	return parser
+	err = set.Parse(words)
+	return set.Args(), err
 }
 
 // run checks the arguments and the flags, and runs the command. Every command line passes through it.
