@@ -128,12 +128,19 @@ func kindOf(err error) failureKind {
 		return permanent
 	case errors.As(err, &answered):
 		return answered.kind()
-	case errors.Is(err, errUnreadable):
+	case errors.Is(err, errUnreadable), isDialerClosed(err):
 		return permanent
 	case errors.As(err, &network) && network.Op == "dial", isUntrusted(err), errors.Is(err, errComparing):
 		return notServed
 	}
 	return indeterminate
+}
+
+// isDialerClosed reports whether a custom transport will never connect again, as when an embedded node has
+// stopped.
+func isDialerClosed(err error) bool {
+	network, ok := errors.AsType[*net.OpError](err)
+	return ok && network.Op == "dial" && errors.Is(network.Err, net.ErrClosed)
 }
 
 // isUntrusted reports whether either side rejected the other's certificate, or the node does
@@ -155,7 +162,7 @@ func isUntrusted(err error) bool {
 func dependsOnState(err error) bool {
 	var answered *Error
 	switch {
-	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters): // the old cluster may have applied it
+	case errors.Is(err, ErrReplaced), errors.Is(err, ErrSeveralClusters), isDialerClosed(err): // the old cluster may have applied it
 		return true
 	case errors.Is(err, ErrConflict), errors.Is(err, ErrHistoryIncomplete):
 		return true

@@ -10,7 +10,8 @@ import (
 // layers lists the program's folders from the top down. A package imports only its own folder, and those of
 // later layers.
 var layers = [][]string{
-	{"app"},
+	{"keyvaltest"},
+	{"app", "embedded"},
 	{"internal/cli"},
 	{"lab", "internal/server"},
 	{"internal/observe", "internal/etcd", "internal/backup", "internal/web"},

@@ -19,6 +19,20 @@ type PeerPort interface {
 	Node(r *http.Request) (id string, ok bool)
 }
 
+type userKey struct{}
+
+// WithUser returns a context whose requests are those of the named user, unless they have credentials of
+// their own. It is for connections that never leave the process, which also count as encrypted.
+func WithUser(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, userKey{}, name)
+}
+
+// localUser returns the name from [WithUser], or "".
+func localUser(r *http.Request) string {
+	name, _ := r.Context().Value(userKey{}).(string)
+	return name
+}
+
 // servesHTTPS reports whether the members' HTTP addresses need TLS, which r itself may not have used.
 func (h *Handler) servesHTTPS(r *http.Request) bool {
 	return r.TLS != nil || h.opts.PeerPort != nil && h.opts.PeerPort.ClientTLS()
@@ -26,8 +40,8 @@ func (h *Handler) servesHTTPS(r *http.Request) bool {
 
 // encrypted returns the [service.Origin.Encrypted] of r.
 func (h *Handler) encrypted(r *http.Request) bool {
-	if r.TLS != nil || !h.servesHTTPS(r) {
-		return r.TLS != nil
+	if encrypted := r.TLS != nil || localUser(r) != ""; encrypted || !h.servesHTTPS(r) {
+		return encrypted
 	}
 	_, fromNode := h.opts.PeerPort.Node(r)
 	return fromNode
@@ -61,7 +75,7 @@ func (p *proof) CertificateUser() string {
 			return name
 		}
 	}
-	return ""
+	return localUser(p.r)
 }
 
 func (p *proof) Credentials() service.Credentials {

@@ -1,9 +1,7 @@
 package plugs
 
 import (
-	"reflect"
-	"runtime"
-
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/boltstore"
@@ -13,6 +11,18 @@ import (
 	"github.com/forkbikash/keyval/transport/grpctransport"
 	"github.com/forkbikash/keyval/transport/tcp"
 )
+
+// A Table maps the names that -log-store and -transport accept to backends. It has two fields:
+//
+//	LogStores  map[string]logstore.Opener
+//	Transports map[string]rafttransport.Opener
+type Table = backend.Table
+
+// A Choice is a Name in a [Table], and the Arg after the colon.
+type Choice = backend.Choice
+
+// InMemory names the log store of a node that writes nothing to disk.
+const InMemory = backend.InMemory
 
 // Builtin returns the backends that come with keyval. The caller may add to them.
 func Builtin() Table {
@@ -29,28 +39,4 @@ func Builtin() Table {
 			"grpc": grpctransport.Open,
 		},
 	}
-}
-
-// IsBuiltin reports whether a log store in t is a built-in one, which keyval's tests check against
-// every rule.
-func (t Table) IsBuiltin(logStore string) bool {
-	opener := func(p Table) uintptr { return reflect.ValueOf(p.LogStores[logStore]).Pointer() }
-	return t.LogStores[logStore] != nil && opener(t) == opener(Builtin())
-}
-
-// DefaultLogStore returns the log store of a new data directory if -log-store names none. It is
-// "wal", or "bolt" on Windows, in a table without "wal", and in a table that overrides only "bolt".
-func (t Table) DefaultLogStore() string { return t.defaultLogStore(runtime.GOOS) }
-
-func (t Table) defaultLogStore(goos string) string {
-	switch {
-	case goos == "windows": // raft-wal syncs directories, which Windows refuses
-		return "bolt"
-	case t.LogStores["wal"] == nil:
-		return "bolt"
-	case t.LogStores["bolt"] != nil && !t.IsBuiltin("bolt") && t.IsBuiltin("wal"):
-		// Programs override "bolt" to replace the default, for example with a store that encrypts.
-		return "bolt"
-	}
-	return "wal"
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/etcdflags"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdcheck"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/addons"
 )
 
 // checkFlags are the flags that keyval etcd check has besides etcd's.
@@ -115,7 +117,8 @@ func (p program) checkEtcd(ctx context.Context, flags *server.Flags, args []stri
 	} else {
 		n.Log(r.Logger(slog.LevelInfo))
 		otherDirs := strings.FieldsFunc(own.otherDirs, func(c rune) bool { return c == ',' })
-		connect := func() (etcdsource.Config, error) { return own.connect(ctx, p.Process, cfg) }
+		connect := func() (etcddata.Running, error) { return own.connect(ctx, p.Process, cfg) }
+		cfg.Addon = addons.New
 		if err := server.CheckConversion(ctx, cfg, otherDirs, connect, r); err != nil {
 			return err
 		}

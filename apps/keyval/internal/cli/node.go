@@ -12,8 +12,11 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/addons"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/timerslack"
 )
 
 // nodeCommands returns keyval DIR and keyval serve DIR. They share their flags, which are thus accepted
@@ -73,10 +76,13 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 	if err := p.CheckVariables(); err != nil {
 		return err
 	}
-	cfg.Version = p.Version
+	cfg.Version, cfg.Addon, cfg.Systemd = p.Version, addons.New, server.NotifySocket(p.Getenv("NOTIFY_SOCKET"))
 	p.warn(cfg, logs)
 	stdout, stderr := p.outputs.standard(cfg)
 	if p.Restartable {
+		defer sizing.PaceNode()()
+		timerslack.Relax()
+		ownLoggers(cfg.Logger(logs))
 		ownOutputs(stderr)
 		crashBySignal()
 		cmdline.IgnoreHangupWithoutTerminal()

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"io"
+	"log/slog"
 	"os"
 	"os/signal"
 	"strconv"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
@@ -73,6 +75,13 @@ func (o *outputs) close() {
 	for _, f := range o.files {
 		_ = f.Close() // a lost log line does not change the exit code
 	}
+}
+
+// ownLoggers sends what libraries log in the whole process to the node's log.
+func ownLoggers(log *slog.Logger) {
+	slog.SetLogLoggerLevel(slog.LevelDebug) // the net/http client can log only through the standard logger
+	slog.SetDefault(log)
+	tracing.SetLogger(log)
 }
 
 // ownOutputs changes settings of the whole process, so it must be called before a node starts.

@@ -3,11 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
-	"net/http"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -25,36 +25,31 @@ func (s *server) ping(ctx context.Context, member node.Peer) error {
 	return nil
 }
 
-// publish opens the gate. On shutdown, the node first transfers leadership and forwards writes to
+// serveAPI opens the gate. On shutdown, the node first transfers leadership and forwards writes to
 // the new leader. Only then does it stop accepting requests and drain those in flight.
-func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
+func (s *server) serveAPI(ctx context.Context) error {
+	s.space = space.NewMonitor(s.node)
 	s.disk.measure(s.id.dir)
 	o := httpapi.Options{
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
 		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory, MemoryOf: s.memoryOf,
-		Metrics: metricsHandler, Observe: s.metrics.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
-		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.noteLostWrite, OnBackup: s.timeline.Backup,
+		Observe: s.counts.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
+		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
 		Audit: s.audit.trail, MaxWatches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), WatchMemory: s.limits.watchMemory(),
-	}
-	if s.traces != nil {
-		o.Trace = s.traces.Requests()
 	}
 	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access, EtcdTokenTTL: s.cfg.EtcdTokenTTL})
 	s.security.ConfigureAPI(&o)
+	if err := s.addon.ConfigureAPI(ctx, s.parts(), &o); err != nil {
+		return err
+	}
 	h := httpapi.New(s.node, o)
 	h.Preconnect()
 	s.api.Store(h)
-	etcd := etcdapi.New(etcdapi.Config{
-		Node: s.node, HTTP: h, Progress: s.cfg.WatchProgress, CheckDisk: s.checkLogStore, Keepalive: s.cfg.Keepalive,
-		Observe: s.etcdCall, Meter: s.etcdMeter(), OnLostWrite: s.noteLostWrite, HoldWrites: s.lacksCopies, Logger: s.log,
-		CertificateLogins: s.cfg.HTTPS.Clients != "" && !s.cfg.HTTPS.IgnoreNames,
-	})
-	s.etcd.Store(etcd)
-	served := etcd.Handler(h)
-	web.RegisterOnShutdown(h.EndStreams)
+	served := s.addon.Handler(h)
+	s.web.RegisterOnShutdown(h.EndStreams)
 	s.gate.wait("this node has not caught up with a leader since it started") // a secured node may still refuse clients
 	s.gate.serve(s.security.Protect(served, ports.API{
-		Starting: s.gate.refuse, Credentials: o.Credentials, ReadBarrier: h.Service().ReadBarrier, Reconnect: h.Reconnect, GRPC: etcd,
+		Starting: s.gate.refuse, Credentials: o.Credentials, ReadBarrier: h.Service().ReadBarrier, Reconnect: h.Reconnect,
 	}))
 	s.onClose(func() error {
 		defer h.Close()
@@ -62,13 +57,14 @@ func (s *server) publish(web *http.Server, metricsHandler http.Handler) {
 		defer cancel()
 		s.handOver()
 		var ending sync.WaitGroup
-		ending.Go(func() { etcd.Drain(ctx) })
-		if err := web.Shutdown(ctx); err != nil {
+		ending.Go(func() { s.addon.Drain(ctx) })
+		if err := s.web.Shutdown(ctx); err != nil {
 			s.log.Warn("requests were cut off", "error", err)
 		}
 		ending.Wait()
 		return nil
 	})
+	return nil
 }
 
 // handOver transfers leadership, if this node leads and another can take over.
@@ -81,4 +77,36 @@ func (s *server) handOver() {
 	if now, known := s.node.Leader(); known && now.ID != s.id.nodeID {
 		s.log.Info("transferred leadership before stopping", "leader", now.ID)
 	}
+}
+
+func (s *server) activity() httpapi.Activity {
+	if h := s.api.Load(); h != nil {
+		return h.Activity()
+	}
+	return httpapi.Activity{}
+}
+
+// unready returns why the API's GET /readyz fails, or "" if the node is ready. Like that, it gives no
+// details to a client that would have to log in.
+func (s *server) unready(ctx context.Context) string {
+	if s.api.Load() == nil {
+		return StartingText
+	}
+	why := s.failedChecks()
+	// After a restart, only the log may say that a login is required. Reading it copies the state.
+	if why != "" && (s.node.Access().Enforced() || s.node.LoadAccess(ctx) != nil || s.node.Access().Enforced()) {
+		return "the node is not ready"
+	}
+	return why
+}
+
+// failedChecks returns the reasons of the readiness checks that fail. The API must be published.
+func (s *server) failedChecks() string {
+	var why []string
+	for _, c := range append(s.node.Ready(), s.checks()...) {
+		if !c.OK {
+			why = append(why, c.Reason)
+		}
+	}
+	return strings.Join(why, "; ")
 }

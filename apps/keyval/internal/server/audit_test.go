@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
@@ -103,7 +102,7 @@ func TestAuditLogInNewDataDirectory(t *testing.T) {
 		{"audit.log", "thesis.txt", true},
 	} {
 		dir := filepath.Join(t.TempDir(), "node0")
-		s := &server{cfg: Config{ID: "node0", Dir: dir, AuditLog: filepath.Join(dir, tt.log)}, plugs: plugs.Builtin(), metrics: metrics.New(), log: slog.New(slog.DiscardHandler)}
+		s := &server{cfg: Config{ID: "node0", Dir: dir, AuditLog: filepath.Join(dir, tt.log)}, plugs: plugs.Builtin(), addon: noAddon{}, log: slog.New(slog.DiscardHandler)}
 		if err := errors.Join(s.openAudit(t.Context()), os.WriteFile(filepath.Join(dir, tt.beside), nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}

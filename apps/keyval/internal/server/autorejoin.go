@@ -12,10 +12,10 @@ import (
 
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/guard"
@@ -57,7 +57,7 @@ func hasIOError(err error) bool {
 
 // autoRejoin does what keyval rejoin does, for a node that has stopped because of damage. It returns why it
 // must not, wherever the command would ask.
-func autoRejoin(ctx context.Context, c Config, p plugs.Table, log *slog.Logger, damage error) (err error) {
+func autoRejoin(ctx context.Context, c Config, p backend.Table, log *slog.Logger, damage error) (err error) {
 	dir, err := datadir.OpenDamaged(c.Dir, false)
 	if err != nil {
 		return err

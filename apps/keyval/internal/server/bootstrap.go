@@ -159,14 +159,20 @@ func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequ
 // formed is a readiness check that fails until all expected nodes have joined, because a lone
 // founder stores writes on only one disk. It does not apply after a restart.
 func (s *server) formed() []node.Check {
-	if !s.id.founding || s.cfg.BootstrapExpect < 2 || s.complete.Load() {
+	if !s.id.founding || s.hasAllExpected() {
 		return nil
 	}
-	if s.voters() < s.cfg.BootstrapExpect {
-		return []node.Check{{Name: "formed", Reason: "not all of the expected nodes have joined yet"}}
+	return []node.Check{{Name: "formed", Reason: notFormed}}
+}
+
+const notFormed = "not all of the expected nodes have joined yet"
+
+// hasAllExpected reports whether the cluster has had as many voters as -bootstrap-expect says.
+func (s *server) hasAllExpected() bool {
+	if !s.complete.Load() && (s.cfg.BootstrapExpect < 2 || s.voters() >= s.cfg.BootstrapExpect) {
+		s.complete.Store(true)
 	}
-	s.complete.Store(true)
-	return nil
+	return s.complete.Load()
 }
 
 // voters returns the number of members that vote.

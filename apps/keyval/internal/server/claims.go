@@ -74,6 +74,6 @@ func (s *server) beganEmpty(revision uint64) bool {
 	if _, recovered := datadir.ReadRecovery(s.id.dir); recovered || revision >= skippedRevisions {
 		return false
 	}
-	mayBeConverted := s.conversion != nil || s.cfg.hasEtcdFlags() && !s.id.founding
+	mayBeConverted := s.conversion != nil || s.cfg.HasEtcdFlags() && !s.id.founding
 	return s.node.CaughtUp() && s.node.Upload().Restored == 0 && !mayBeConverted
 }

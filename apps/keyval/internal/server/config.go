@@ -11,12 +11,11 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -92,9 +91,9 @@ type Config struct {
 	AutoRejoin bool
 
 	// LogStore is the requested log store. If its name is empty, the name comes from the marker, or
-	// is [plugs.Table.DefaultLogStore] if there is no marker.
-	LogStore  plugs.Choice
-	Transport plugs.Choice
+	// is [backend.Table.DefaultLogStore] if there is no marker.
+	LogStore  backend.Choice
+	Transport backend.Choice
 
 	// Certs enable TLS for any transport. The zero value means plaintext.
 	Certs Certs
@@ -130,7 +129,7 @@ type Config struct {
 	LogGuard guard.Mode
 
 	// Shadow is a log store to evaluate alongside the primary one. An empty name means none.
-	Shadow plugs.Choice
+	Shadow backend.Choice
 
 	// StallTimeout is how long a log store call may take before the node exits; 0 means no limit.
 	StallTimeout time.Duration
@@ -156,8 +155,8 @@ type Config struct {
 	WatchProgress time.Duration
 	// EtcdTokenTTL is how long a token of etcd's API lasts without use. 0 means no limit.
 	EtcdTokenTTL time.Duration
-	// Keepalive configures the pings of etcd's clients.
-	Keepalive etcdapi.Keepalive
+	// Keepalive configures the pings of etcd's clients, as etcdapi.Keepalive does.
+	Keepalive struct{ MinTime, Interval, Timeout time.Duration }
 
 	// EtcdMetrics adds the metrics that etcd's alerts and dashboard read. ExtensiveMetrics adds the
 	// latency of calls to those.
@@ -175,12 +174,23 @@ type Config struct {
 	// is detected either way.
 	ReopenAudit <-chan os.Signal
 
-	Trace tracing.Config // off by default
+	Trace traceconfig.Config // off by default
 
 	// Ready, if set, is logged once the node serves, in place of the usual line on standard output.
 	Ready string
 
 	Version string // of the program
+
+	// Addon returns the addon for each start of the node, which passes its cleanups to onClose. It may be nil.
+	Addon func(c Config, log *slog.Logger, onClose func(func() error)) Addon
+	// Local connects the program that embeds the node. It may be nil.
+	Local *Local
+	// Log, unless nil, replaces the logger that LogLevel and LogFormat describe.
+	Log *slog.Logger
+	// NewPorts means that the system has just chosen the node's ports, so no cluster can know them.
+	NewPorts bool
+	// Systemd receives the node's states.
+	Systemd NotifySocket
 }
 
 // Certs are a node's certificate files for Raft, and how it verifies its peers.
@@ -212,7 +222,7 @@ type HTTPS struct {
 }
 
 // InMemory reports whether the node writes nothing to disk.
-func (c Config) InMemory() bool { return c.LogStore.Name == plugs.InMemory }
+func (c Config) InMemory() bool { return c.LogStore.Name == backend.InMemory }
 
 // defaultID returns the ID of a node that was given none: its advertised Raft address without IPv6
 // brackets, which an ID cannot contain because it appears in URLs.
@@ -380,6 +390,9 @@ func (c Config) checkExpected() error {
 
 // Logger returns a logger that writes to w with the configured level and format.
 func (c Config) Logger(w io.Writer) *slog.Logger {
+	if c.Log != nil {
+		return c.Log
+	}
 	o := &slog.HandlerOptions{Level: c.LogLevel, ReplaceAttr: renameDuration}
 	if c.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, o))
@@ -411,4 +424,12 @@ func (c *Config) timing() node.Timing {
 		t.SnapshotInterval, t.SnapshotThreshold, t.TrailingLogs = 0, 0, 0
 	}
 	return t
+}
+
+// MetricsAddrs returns the listen addresses for metrics.
+func (c Config) MetricsAddrs() []string {
+	if c.MetricsAddr == "" {
+		return nil
+	}
+	return append([]string{c.MetricsAddr}, c.AlsoMetrics...)
 }

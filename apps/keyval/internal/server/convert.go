@@ -19,8 +19,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsnap"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
@@ -41,15 +40,15 @@ import (
 // Every start repeats these steps from etcd's files, until the node has Raft state. etcd's API takes no
 // writes until a majority of the voters has joined.
 type conversion struct {
-	from   *etcdsource.Dir // nil once it is closed
+	from   *etcddata.Dir // nil once it is closed
 	origin fsm.Origin
 	leases []fsm.Lease
 	data   bootstrap.Data
 	size   uint64 // of the state
 	past   uint64 // the size of its history
 
-	others  []etcdsource.Member // those that take part
-	leftOut []etcdsource.Member
+	others  []etcddata.Member // those that take part
+	leftOut []etcddata.Member
 	join    []string // what -join was, before --force-new-cluster overrode it
 
 	opened   atomic.Bool // server.node is set
@@ -85,7 +84,7 @@ func (s *server) readEtcdData(ctx context.Context) error {
 // openConversion reads and checks a member's files. It changes none of them.
 func (s *server) openConversion(ctx context.Context, files *datadir.EtcdFiles) (c *conversion, err error) {
 	c = new(conversion)
-	if c.from, err = etcdsource.OpenDir(ctx, files.Database, files.Logs); err != nil {
+	if c.from, err = s.addon.OpenEtcd(ctx, files.Database, files.Logs); err != nil {
 		return nil, err
 	}
 	s.onClose(c.close)
@@ -157,7 +156,7 @@ func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) 
 
 // contradicts implements [bootstrap.Config.Contradicts].
 func (c *conversion) contradicts(other bootstrap.Checkpoint) bool {
-	return c.from.Contradicts(etcdsource.Checkpoint(other))
+	return c.from.Contradicts(etcddata.Checkpoint(other))
 }
 
 // hashUsers writes who may do what. It omits passwords, which each member of etcd 3.4 salts itself.
@@ -172,16 +171,10 @@ func hashUsers(w io.Writer, a access.Records) {
 	}
 }
 
-func (c *conversion) readAccessAndLeases(ctx context.Context) error {
-	users, err := c.from.Access(ctx)
-	if err != nil {
+func (c *conversion) readAccessAndLeases(ctx context.Context) (err error) {
+	if c.origin.Access, c.origin.LastID, err = c.from.Rules(ctx); err != nil {
 		return err
 	}
-	rules, lastID, err := users.Rules(0)
-	if err != nil {
-		return fmt.Errorf("%w: start etcd, and replace or delete it", err)
-	}
-	c.origin.Access, c.origin.LastID = rules.Records(), lastID
 	c.leases, err = c.from.Leases(ctx)
 	for i := range c.leases {
 		c.leases[i].TTL = min(c.leases[i].TTL, fsm.MaxTTL)
@@ -191,7 +184,7 @@ func (c *conversion) readAccessAndLeases(ctx context.Context) error {
 
 // restoreExtras puts back what etcd has no place for, in a snapshot that keyval wrote. Its settings
 // take precedence over the flags, as they do at a restart.
-func (c *conversion) restoreExtras(own *etcdsnap.Extras) {
+func (c *conversion) restoreExtras(own *etcddata.Extras) {
 	proto.Merge(c.origin.Settings, own.Settings)
 	c.origin.Quotas, c.origin.LastID = own.Quotas, max(c.origin.LastID, own.LastID)
 	if own.Access != nil {

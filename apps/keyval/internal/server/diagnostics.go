@@ -68,7 +68,7 @@ func (s *server) ports() []api.Port {
 	for _, addr := range s.cfg.PlainHTTP {
 		all = append(all, api.Port{Name: web.Name, Address: addr, Authenticated: s.node.Access().Enforced()})
 	}
-	for _, addr := range s.cfg.metricsAddrs() {
+	for _, addr := range s.cfg.MetricsAddrs() {
 		all = append(all, api.Port{Name: "metrics", Address: addr})
 	}
 	return all

@@ -13,7 +13,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdcheck"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/core/access"
 )
@@ -21,9 +21,10 @@ import (
 // CheckConversion adds to r what would happen if a node with cfg replaced a member of etcd. It changes
 // nothing. If that member runs, it asks its API, with what connect returns. Otherwise it reads the
 // member's files, and those in otherDirs, which are of other members.
-func CheckConversion(ctx context.Context, cfg Config, otherDirs []string, connect func() (etcdsource.Config, error), r *etcdcheck.Report) error {
+func CheckConversion(ctx context.Context, cfg Config, otherDirs []string, connect func() (etcddata.Running, error), r *etcdcheck.Report) error {
 	s := &server{cfg: cfg, log: r.Logger(slog.LevelWarn)}
 	s.limits = findResources(s.log)
+	s.openAddon()
 	k := &conversionCheck{s, r}
 	k.problem(cfg.CheckDir())
 	k.problem(s.openSecurity(ctx))
@@ -147,7 +148,7 @@ func (k *conversionCheck) compareFiles(all []*conversion) *conversion {
 	if slices.Sort(unread); len(unread) > 0 {
 		k.unchecked("whether %s can join, and which member is the newest: name copies of their directories with --other-data-dirs", strings.Join(unread, " and "))
 	}
-	for _, m := range append([]etcdsource.Member{founder.from.Self}, founder.from.Others...) {
+	for _, m := range append([]etcddata.Member{founder.from.Self}, founder.from.Others...) {
 		var term, index uint64
 		if c := read[m.ID]; c != nil {
 			term, index = c.data.Term, c.data.Index
@@ -160,16 +161,16 @@ func (k *conversionCheck) compareFiles(all []*conversion) *conversion {
 	return founder
 }
 
-func nameOf(m etcdsource.Member) string { return cmp.Or(m.Name, m.PeerURLs[0]) }
+func nameOf(m etcddata.Member) string { return cmp.Or(m.Name, m.PeerURLs[0]) }
 
 // reaches reports whether a member would greet another at its address.
 func (c *conversion) reaches(other *conversion) bool {
-	return c == other || slices.ContainsFunc(c.others, func(m etcdsource.Member) bool {
+	return c == other || slices.ContainsFunc(c.others, func(m etcddata.Member) bool {
 		return m.ID == other.from.Self.ID && peerAddr(m) == peerAddr(other.from.Self)
 	})
 }
 
-func (k *conversionCheck) list(m etcdsource.Member, term, index uint64, newest bool) {
+func (k *conversionCheck) list(m etcddata.Member, term, index uint64, newest bool) {
 	listed := etcdcheck.Member{Name: m.Name, PeerURL: m.PeerURLs[0], Learner: m.Learner, Term: term, Index: index}
 	switch {
 	case newest:
@@ -247,14 +248,14 @@ func (k *conversionCheck) describeAccess(rules access.Records) {
 }
 
 // running checks a member through etcd's API. hasLog reports whether its log was found.
-func (k *conversionCheck) running(ctx context.Context, connect func() (etcdsource.Config, error), hasLog bool) {
+func (k *conversionCheck) running(ctx context.Context, connect func() (etcddata.Running, error), hasLog bool) {
 	if !hasLog {
 		k.problem(etcdcheck.CheckLog(k.cfg.Dir))
 	}
 	api, err := connect()
-	var members []etcdsource.Status
+	var members []etcddata.Status
 	if err == nil {
-		members, err = etcdsource.Survey(ctx, api)
+		members, err = api.Survey(ctx)
 	}
 	if err != nil {
 		k.report.Failure = fmt.Errorf("etcd's members and data: %w", loginAdvice(err))
@@ -282,7 +283,7 @@ func (k *conversionCheck) running(ctx context.Context, connect func() (etcdsourc
 	}
 	free := datadir.Free(k.cfg.Dir) // the snapshot may be on the same disk
 	c, err := k.download(ctx, api, members)
-	if errors.Is(err, etcdsource.ErrDownload) {
+	if errors.Is(err, etcddata.ErrDownload) {
 		k.report.Failure = fmt.Errorf("etcd's data: %w", loginAdvice(err))
 	} else if !k.problem(err) {
 		k.problem(k.checkCapacity(c, free))
@@ -293,25 +294,25 @@ func (k *conversionCheck) running(ctx context.Context, connect func() (etcdsourc
 
 // loginAdvice adds the remedy if etcd denies access, or does not know the name in a client certificate.
 func loginAdvice(err error) error {
-	if errors.Is(err, etcdsource.ErrDenied) || strings.HasSuffix(err.Error(), "user name not found") {
-		return fmt.Errorf("%w: name a user with the role root, with -from-user or -from-cert", etcdsource.ErrDenied)
+	if errors.Is(err, etcddata.ErrDenied) || strings.HasSuffix(err.Error(), "user name not found") {
+		return fmt.Errorf("%w: name a user with the role root, with -from-user or -from-cert", etcddata.ErrDenied)
 	}
 	return err
 }
 
 // download prepares the conversion of a temporary snapshot.
-func (k *conversionCheck) download(ctx context.Context, api etcdsource.Config, members []etcdsource.Status) (c *conversion, err error) {
+func (k *conversionCheck) download(ctx context.Context, api etcddata.Running, members []etcddata.Status) (c *conversion, err error) {
 	// That disk may be etcd's, which must not run out of space.
-	if free, needed := datadir.Free(os.TempDir()), members[0].SnapshotSize()+purgeReserve; free != nil && *free < needed {
-		return nil, fmt.Errorf("%w: %s has %s left, but it needs %s: name another directory with TMPDIR", etcdsource.ErrDownload, os.TempDir(), sizeText(*free), sizeText(needed))
+	if free, needed := datadir.Free(os.TempDir()), members[0].SnapshotSize+purgeReserve; free != nil && *free < needed {
+		return nil, fmt.Errorf("%w: %s has %s left, but it needs %s: name another directory with TMPDIR", etcddata.ErrDownload, os.TempDir(), sizeText(*free), sizeText(needed))
 	}
 	dir, err := os.MkdirTemp("", "keyval-etcd-check-")
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w: name another directory with TMPDIR", etcdsource.ErrDownload, err)
+		return nil, fmt.Errorf("%w: %w: name another directory with TMPDIR", etcddata.ErrDownload, err)
 	}
 	k.onClose(func() error { return os.RemoveAll(dir) })
 	c = new(conversion)
-	c.from, err = etcdsource.Download(ctx, api, members, dir)
+	c.from, err = api.Download(ctx, members, dir)
 	_ = os.RemoveAll(dir) // where an open file can be removed, even a check that is killed leaves none
 	if err != nil {
 		return nil, err
@@ -321,7 +322,7 @@ func (k *conversionCheck) download(ctx context.Context, api etcdsource.Config, m
 }
 
 // compareRunning lists the members, and compares their hashes with that of the first.
-func (k *conversionCheck) compareRunning(members []etcdsource.Status) {
+func (k *conversionCheck) compareRunning(members []etcddata.Status) {
 	own, newest := members[0], members[0]
 	var differ []string
 	for _, m := range members[1:] {

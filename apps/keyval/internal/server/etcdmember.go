@@ -16,7 +16,8 @@ type Listing struct {
 	Advertised bool
 }
 
-func (c Config) hasEtcdFlags() bool { return c.Listing != Listing{} }
+// HasEtcdFlags reports whether the node was started with keyval etcd.
+func (c Config) HasEtcdFlags() bool { return c.Listing != Listing{} }
 
 // The start script of Bitnami's image runs a restarted member until it logs one of these messages of
 // etcd.
@@ -27,7 +28,7 @@ const (
 
 // logConnected logs once that the node is a member and in contact with others.
 func (s *server) logConnected(ctx context.Context) {
-	if !s.cfg.hasEtcdFlags() {
+	if !s.cfg.HasEtcdFlags() {
 		return
 	}
 	for !s.node.CaughtUp() {

@@ -17,7 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
@@ -27,7 +27,7 @@ import (
 )
 
 // peerAddr returns the address in a member's first peer URL.
-func peerAddr(m etcdsource.Member) string {
+func peerAddr(m etcddata.Member) string {
 	if u, err := url.Parse(m.PeerURLs[0]); err == nil {
 		return u.Host
 	}
@@ -85,7 +85,7 @@ func (s *server) takeEtcdMembers(to *conversion) error {
 
 // checkOwnMember fails if the flags do not describe the member that the data belongs to. etcd ignores
 // the advertised peer URL after its first start, but keyval would move the member there.
-func (s *server) checkOwnMember(from *etcdsource.Dir) error {
+func (s *server) checkOwnMember(from *etcddata.Dir) error {
 	own, given := from.Self, s.cfg.peerRaftAddr()
 	_, port, _ := net.SplitHostPort(peerAddr(own)) // the others call only this one of its URLs
 	known := strings.HasSuffix(given, ":"+port) && slices.ContainsFunc(own.PeerURLs, func(text string) bool {
@@ -98,13 +98,13 @@ func (s *server) checkOwnMember(from *etcdsource.Dir) error {
 		return fmt.Errorf("the data is that of member %s, which the others know as %s, but the flags advertise %s: set --initial-advertise-peer-urls=%s",
 			nameOf(own), peerAddr(own), given, own.PeerURLs[0])
 	}
-	if slices.ContainsFunc(from.Others, func(m etcdsource.Member) bool { return m.Name != "" && m.Name == s.cfg.ID && m.Name != own.Name }) {
+	if slices.ContainsFunc(from.Others, func(m etcddata.Member) bool { return m.Name != "" && m.Name == s.cfg.ID && m.Name != own.Name }) {
 		return fmt.Errorf("the data is that of member %s, and %s is another member: correct --name", nameOf(own), s.cfg.ID)
 	}
 	return nil
 }
 
-func peerAddrs(members []etcdsource.Member) (addrs []string) {
+func peerAddrs(members []etcddata.Member) (addrs []string) {
 	for _, m := range members {
 		addrs = append(addrs, peerAddr(m))
 	}

@@ -11,10 +11,11 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -43,7 +44,7 @@ type group struct {
 }
 
 // NewFlags returns the flags of a node that can use the backends in p.
-func NewFlags(p plugs.Table) *Flags {
+func NewFlags(p backend.Table) *Flags {
 	f := &Flags{}
 	f.groups = []group{
 		{"Node", f.nodeSettings(p)},
@@ -59,7 +60,7 @@ func NewFlags(p plugs.Table) *Flags {
 	return f
 }
 
-func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
+func (f *Flags) nodeSettings(p backend.Table) []*cmdline.Setting {
 	stores := slices.Sorted(maps.Keys(p.LogStores))
 	f.logStore = &cmdline.Setting{
 		Name: "log-store", Arg: "NAME[:ARG]",
@@ -74,7 +75,7 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 	}
 	f.inMem = &cmdline.Setting{
 		Name:  "inmem",
-		Usage: "keep everything in memory and write nothing; the same as -log-store=" + plugs.InMemory,
+		Usage: "keep everything in memory and write nothing; the same as -log-store=" + backend.InMemory,
 		Parse: cmdline.Bool(&f.inMemory),
 	}
 	return []*cmdline.Setting{
@@ -112,7 +113,7 @@ func (f *Flags) nodeSettings(p plugs.Table) []*cmdline.Setting {
 	}
 }
 
-func (f *Flags) clusterSettings(p plugs.Table) []*cmdline.Setting {
+func (f *Flags) clusterSettings(p backend.Table) []*cmdline.Setting {
 	transports := slices.Sorted(maps.Keys(p.Transports))
 	return []*cmdline.Setting{
 		{
@@ -472,7 +473,7 @@ func (f *Flags) chooseMemory() error {
 			f.inMem.Label(), f.logStore.Label(), f.logStore)
 	}
 	if !f.cfg.InMemory() {
-		f.cfg.LogStore = plugs.Choice{Name: plugs.InMemory}
+		f.cfg.LogStore = backend.Choice{Name: backend.InMemory}
 	}
 	return nil
 }
@@ -573,6 +574,17 @@ func joinToken(text string) (pinned.Token, error) {
 	return t, nil
 }
 
+// PresetJoinToken gives the node a join token, unless text is empty. Error messages call it label.
+func (f *Flags) PresetJoinToken(label, text string) {
+	if text != "" {
+		f.setting(joinTokenFlag).Parse = func(string) (err error) {
+			f.cfg.JoinToken, err = joinToken(text)
+			return err
+		}
+		f.Preset(joinTokenFlag, label, "...") // errors never include the token
+	}
+}
+
 // readJoinToken reads the token from the environment, unless a file gave one. Errors never include
 // the token.
 func (f *Flags) readJoinToken(getenv func(string) string) error {
@@ -629,4 +641,32 @@ unit, as in 500ms.
 		h = append(h, cmdline.FlagSection(g.name, g.settings)...)
 	}
 	return append(h, cmdline.FlagSection("Other", nil, cmdline.Item{Tag: cmdline.HelpFlag.Tag, Text: "print this text; keyval -h lists the commands"})...)
+}
+
+// traceSettings returns the tracing flags, each of which enables traceconfig. OpenTelemetry's
+// environment variables alone do not, since they may be meant for other programs.
+func (f *Flags) traceSettings() []*cmdline.Setting {
+	c := &f.cfg.Trace
+	return []*cmdline.Setting{
+		{
+			Name: "trace-endpoint", Arg: "URL",
+			Usage: "send request traces with OTLP over HTTP to the OpenTelemetry collector at this URL, such as http://localhost:4318",
+			Parse: func(s string) (err error) {
+				c.On = true
+				c.Endpoint, err = traceconfig.ParseEndpoint(s)
+				return err
+			},
+		},
+		{
+			Name: "trace-ratio", Arg: "RATIO",
+			Usage: "fraction of requests to trace, from 0 to 1, in addition to those that are already part of a trace; " +
+				"without -trace-endpoint, OpenTelemetry's environment variables select the collector",
+			Shown: "1",
+			Parse: func(s string) error {
+				ratio, err := traceconfig.ParseRatio(s)
+				c.On, c.Ratio = true, &ratio
+				return err
+			},
+		},
+	}
 }

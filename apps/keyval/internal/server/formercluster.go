@@ -100,8 +100,8 @@ func (s *server) askCaller(ctx context.Context, caller node.Peer) *formerCluster
 // listenForCluster makes a node without data and without peers join its former cluster, if that calls.
 func (s *server) listenForCluster(ctx context.Context) error {
 	c := s.cfg
-	mayGrow := c.Listing.Advertised || !c.hasEtcdFlags() && !c.InMemory()               // others are mostly for tests, and start at once
-	if !mayGrow || c.ForceNewCluster || len(c.Join)+len(c.Peers) > 0 || c.isSecured() { // a secured node has no certificate yet
+	mayGrow := c.Listing.Advertised || !c.HasEtcdFlags() && !c.InMemory()                             // others are mostly for tests, and start at once
+	if !mayGrow || c.NewPorts || c.ForceNewCluster || len(c.Join)+len(c.Peers) > 0 || c.isSecured() { // a secured node has no certificate yet
 		return nil
 	}
 	f, err := s.awaitCall(ctx)
@@ -122,7 +122,7 @@ func (s *server) listenForCluster(ctx context.Context) error {
 // listenTime returns how long a node listens before it founds a cluster. A leader calls at least once per
 // heartbeat timeout. Only etcd's flags wait for a long one, because Kubernetes writes to a new cluster at once.
 func (c Config) listenTime() time.Duration {
-	if c.hasEtcdFlags() {
+	if c.HasEtcdFlags() {
 		return c.Raft.HeartbeatTimeout
 	}
 	return min(c.Raft.HeartbeatTimeout, time.Second)

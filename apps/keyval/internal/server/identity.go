@@ -14,13 +14,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -86,13 +86,13 @@ func (s *server) openStorage(context.Context) (err error) {
 }
 
 func (s *server) openMemory() error {
-	store, err := s.openStore(plugs.InMemory, "", unguarded)
+	store, err := s.openStore(backend.InMemory, "", unguarded)
 	if err != nil {
 		return err
 	}
 	s.onClose(store.Close)
 	s.id = identity{
-		nodeID: cmp.Or(s.cfg.ID, s.cfg.defaultID()), logStore: plugs.InMemory,
+		nodeID: cmp.Or(s.cfg.ID, s.cfg.defaultID()), logStore: backend.InMemory,
 		incarnation: 1 + mathrand.Uint64N(math.MaxUint64), //nolint:gosec // to tell runs apart, not a secret
 		store:       store, snapshots: new(node.MemorySnapshots),
 	}
@@ -377,13 +377,10 @@ func (s *server) nodeConfig() node.Config {
 
 		Bootstrap: s.id.founding && s.conversion == nil,
 		Timing:    s.cfg.timing(),
-		Logger:    s.log, OnFail: s.failUnlessVanished, OnRemoveSilent: s.auditSilent, OnCommit: s.noteCommit, OnRoundTrip: s.etcdMetrics.RoundTrip,
+		Logger:    s.log, OnFail: s.failUnlessVanished, OnRemoveSilent: s.auditSilent, OnCommit: s.counts.Commit,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,
 		CheckSpace: s.checkPurgeSpace, CheckLogSpace: s.checkScrubSpace, HoldLeases: s.holdsLeases, Ping: s.ping,
 	}
 	s.security.ConfigureNode(&c)
-	if s.traces != nil {
-		c.OnProposal, c.OnStored = s.traces.Proposal, s.traces.Stored
-	}
 	return c
 }

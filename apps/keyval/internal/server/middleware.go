@@ -20,6 +20,7 @@ import (
 // one.
 type gate struct {
 	node    string
+	systemd NotifySocket
 	waiting atomic.Pointer[string]
 	failure atomic.Pointer[string] // why the last attempt at that failed; may be nil
 	forming atomic.Pointer[bootstrap.Node]
@@ -27,9 +28,9 @@ type gate struct {
 	greets  func(*http.Request) bool // reports whether the sender may help form a cluster
 }
 
-func newGate(node string, greets func(*http.Request) bool) *gate {
-	g := &gate{node: node, greets: greets}
-	g.wait("the node is starting")
+func newGate(node string, systemd NotifySocket, greets func(*http.Request) bool) *gate {
+	g := &gate{node: node, systemd: systemd, greets: greets}
+	g.wait(StartingText)
 	return g
 }
 
@@ -37,7 +38,7 @@ func newGate(node string, greets func(*http.Request) bool) *gate {
 func (g *gate) wait(reason string) {
 	g.failure.Store(nil)
 	g.waiting.Store(&reason)
-	notify("STATUS=" + reason)
+	g.systemd.notify("STATUS=" + reason)
 }
 
 // retry records why the node is still waiting, and reports whether that has changed.
@@ -66,12 +67,18 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	g.refuse(w, r)
 }
 
-// refuse responds with the reason why the node is not serving yet.
-func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
+// reason returns why the node is not serving yet.
+func (g *gate) reason() string {
 	reason := *g.waiting.Load()
 	if failure := g.failure.Load(); failure != nil {
 		reason += ": " + *failure
 	}
+	return reason
+}
+
+// refuse responds with that reason.
+func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
+	reason := g.reason()
 	switch r.URL.Path {
 	case "/healthz":
 		reply.JSON(w, http.StatusOK, api.Liveness{Live: true})
@@ -95,7 +102,7 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 func (c Config) browserHosts() hostcheck.Names {
 	names := slices.Concat(c.AllowedHosts, c.CertHosts)
 	own := []string{c.HTTPAddr, c.HTTPAdvertise, c.RaftAddr, c.RaftAdvertise}
-	for _, addr := range slices.Concat(own, c.AlsoHTTP, c.PlainHTTP, c.metricsAddrs()) {
+	for _, addr := range slices.Concat(own, c.AlsoHTTP, c.PlainHTTP, c.MetricsAddrs()) {
 		if host, _, err := net.SplitHostPort(addr); err == nil && host != "" {
 			names = append(names, host)
 		}
@@ -103,9 +110,9 @@ func (c Config) browserHosts() hostcheck.Names {
 	return names
 }
 
-// checkHost is the middleware against DNS rebinding: it refuses requests from browsers for unknown
+// CheckHost is the middleware against DNS rebinding: it refuses requests from browsers for unknown
 // host names. Over TLS the browser has already checked the name against the certificate.
-func (c Config) checkHost(next http.Handler) http.Handler {
+func (c Config) CheckHost(next http.Handler) http.Handler {
 	names := c.browserHosts()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.TLS != nil || !hostcheck.FromBrowser(r) || names.Allow(r.Host) {

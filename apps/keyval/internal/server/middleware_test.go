@@ -20,7 +20,7 @@ func TestCheckHost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := c.checkHost(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	h := c.CheckHost(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	ask := func(url, agent string) *httptest.ResponseRecorder {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, url, nil)
 		r.Header.Set("User-Agent", agent)

@@ -58,6 +58,11 @@ func (s *server) prepareRejoin(context.Context) error {
 	return nil
 }
 
+// IsAlone reports whether the node knows of no other, from its settings or from its last run.
+func (c Config) IsAlone() bool {
+	return len(c.joinAddrs()) == 0 && (c.InMemory() || len(rejoin.ReadRecord(c.Dir).HTTPAddrs) == 0)
+}
+
 // findRecordedCluster waits for the cluster that keyval rejoin has confirmed, and from then on ignores the
 // nodes of others. The usual flags may name some, as when several nodes were recovered.
 func (s *server) findRecordedCluster(ctx context.Context) error {

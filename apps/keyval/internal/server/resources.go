@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,13 +44,11 @@ type resources struct {
 	total  uint64 // memory of the process; 0 if unknown
 }
 
-// findResources determines the limits. Unless GOMEMLIMIT is set, it also sets Go's memory limit to
-// stay below that of the machine, the container and the rlimits.
+// findResources determines the limits.
 func findResources(log *slog.Logger) resources {
 	total := sizing.Budget()
 	log.Debug("found the memory limit", "limit_bytes", total)
-	limit := min(debug.SetMemoryLimit(-1), sizing.Rlimit())
-	return resources{memory: min(defaultRequestMemory, limit/memoryShare), conns: connsWithin(sizing.OpenFiles()), total: total}
+	return resources{memory: min(defaultRequestMemory, cmp.Or(int64(total), math.MaxInt64)/memoryShare), conns: connsWithin(sizing.OpenFiles()), total: total}
 }
 
 func (r resources) watchMemory() int64 {
@@ -157,7 +154,7 @@ func (s *server) countRequests(state node.Status) requestCounts {
 	if state.Leader != nil {
 		c.leader = state.Leader.ID
 	}
-	c.total, c.failed = s.metrics.DataRequests()
+	c.total, c.failed = s.counts.DataRequests()
 	a := s.activity()
 	c.total += a.StreamReads + a.StreamWrites
 	c.failed += a.StreamFailures

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -20,23 +19,18 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdmetrics"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/counts"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/timerslack"
 	"github.com/forkbikash/keyval/apps/keyval/internal/web/ui"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
@@ -46,9 +40,8 @@ import (
 
 // Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
 // is not an error. The node drops lines rather than wait for stdout or stderr.
-func Serve(ctx context.Context, cfg Config, p plugs.Table, stdout, stderr io.Writer) error {
-	defer sizing.PaceNode()()
-	timerslack.Relax()
+func Serve(ctx context.Context, cfg Config, p backend.Table, stdout, stderr io.Writer) error {
+	defer cfg.Local.stop()
 	out, closeOut := cfg.queued(stdout)
 	defer closeOut()
 	logs, closeLogs := cfg.queued(stderr)
@@ -104,20 +97,15 @@ func startsAgain(err error) bool {
 // mayRejoin reports whether Serve tries to set the node's data aside after it failed with err.
 func (c Config) mayRejoin(err error) bool { return c.mayAutoRejoin(err) || toRejoin(err) != nil }
 
-func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer, logs logqueue.Writer) (err error) {
+func serveOnce(ctx context.Context, cfg Config, p backend.Table, stdout io.Writer, logs logqueue.Writer) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), logs: logs, stop: fail, stopping: ctx.Done(), hung: make(chan error, 1), metrics: metrics.New(), served: make(chan struct{})}
-	// The net/http client can log only through the standard logger.
-	slog.SetLogLoggerLevel(slog.LevelDebug)
-	slog.SetDefault(s.log)
+	s := &server{cfg: cfg, plugs: p, log: cfg.Logger(logs), logs: logs, stop: fail, stopping: ctx.Done(), hung: make(chan error, 1), served: make(chan struct{})}
 	s.limits = findResources(s.log)
-	if cfg.EtcdMetrics {
-		s.etcdMetrics = etcdmetrics.New(cfg.ExtensiveMetrics)
-	}
+	s.openAddon()
 	defer func() {
 		if !startsAgain(err) && !cfg.mayRejoin(err) { // systemd would kill the node after its stop timeout
-			notify("STOPPING=1")
+			s.cfg.Systemd.notify("STOPPING=1")
 		}
 		s.failure = err
 		err = errors.Join(err, s.closeInTime(err))
@@ -133,10 +121,11 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer,
 		return err
 	}
 	if ctx.Err() == nil {
-		notify("STATUS=serving")
+		s.cfg.Systemd.notify("STATUS=serving")
 		s.logReady(stdout)
 		s.security.PrintLoginHints(stdout)
 		close(s.served)
+		s.cfg.Local.served()
 		s.reportMissingLeader(ctx, stdout)
 		select {
 		case <-ctx.Done():
@@ -155,7 +144,7 @@ func serveOnce(ctx context.Context, cfg Config, p plugs.Table, stdout io.Writer,
 // closed in reverse order.
 type server struct {
 	cfg       Config
-	plugs     plugs.Table
+	plugs     backend.Table
 	log       *slog.Logger
 	logs      logqueue.Writer // what log writes to
 	audit     auditLog
@@ -169,14 +158,11 @@ type server struct {
 	web       *http.Server
 	security  *ports.Security
 	peers     *membership.Client
-	metrics   *metrics.Metrics
+	addon     Addon
+	counts    counts.Counts
 	timeline  timeline.Recorder
 	started   time.Time                       // precedes joining the cluster
-	traces    *tracing.Tracer                 // nil for none
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
-	etcd      atomic.Pointer[etcdapi.Server]  // likewise
-
-	etcdMetrics *etcdmetrics.Metrics // nil for none
 
 	id       identity
 	disk     diskUse
@@ -269,7 +255,7 @@ func (s *server) logReady(stdout io.Writer) {
 }
 
 func (s *server) logRemoved() error {
-	if s.cfg.hasEtcdFlags() {
+	if s.cfg.HasEtcdFlags() {
 		s.log.Warn(etcdRemoved, "node", s.id.nodeID)
 	}
 	s.log.Info("this node was removed from the cluster; to join again, "+s.rejoinAdvice(), "node", s.id.nodeID)
@@ -288,7 +274,7 @@ func (s *server) rejoinAdvice() string {
 // backends, then the data directory, and the cluster last. They are closed in reverse.
 func (s *server) open(ctx context.Context) error {
 	s.started = time.Now()
-	loaded := extendStart()
+	loaded := s.cfg.Systemd.extendStart()
 	err := inOrder(ctx,
 		s.warnOfForgottenAddrs,
 		s.listen,
@@ -305,7 +291,8 @@ func (s *server) open(ctx context.Context) error {
 	if loaded(); err != nil {
 		return err
 	}
-	notify("READY=1") // from here on the node may wait for peers that systemd starts after it
+	s.cfg.Systemd.notify("READY=1") // from here on the node may wait for peers that systemd starts after it
+	s.cfg.Local.opened(s)
 	return inOrder(ctx,
 		s.forceNewCluster,
 		s.findCluster,
@@ -365,15 +352,19 @@ func listenAdvice(err error) string {
 
 // serveHTTP serves through the gate, so that the node can report its status while it starts.
 func (s *server) serveHTTP(context.Context) error {
-	s.gate = newGate(s.id.nodeID, s.security.AcceptsGreeting)
+	s.gate = newGate(s.id.nodeID, s.cfg.Systemd, s.security.AcceptsGreeting)
 	if err := s.security.Load(s.id.forPorts(), s.gate.wait); err != nil {
 		return err
 	}
 	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
-	web := httpapi.NewServer(s.cfg.checkHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
-	s.cfg.Keepalive.Configure(web.HTTP2)
+	web := httpapi.NewServer(s.cfg.CheckHost(h), httpapi.Options{Logger: s.log, MaxConns: s.limits.conns})
+	all := s.security.ConfigureServer(web, s.listener, s.plainHTTP)
+	if s.cfg.Local != nil {
+		all = append(all, s.serveLocal(web))
+	}
+	s.addon.ConfigureServer(web, s.security)
 	var serving sync.WaitGroup
-	for _, l := range s.security.ConfigureServer(web, s.listener, s.plainHTTP) {
+	for _, l := range all {
 		serving.Go(func() {
 			if err := web.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				s.fail(fmt.Errorf("HTTP server: %w", err))
@@ -407,9 +398,10 @@ func (s *server) openTransport(context.Context) error {
 }
 
 func (s *server) openNode(context.Context) error {
-	s.openTraces()
+	c := s.nodeConfig()
+	s.addon.ConfigureNode(&c)
 	s.loadTimeline()
-	n, err := node.Open(s.nodeConfig())
+	n, err := node.Open(c)
 	if err != nil {
 		return err
 	}
@@ -421,17 +413,6 @@ func (s *server) openNode(context.Context) error {
 		return err
 	}
 	return s.markMember()
-}
-
-// serveAPI serves the metrics, and opens the gate.
-func (s *server) serveAPI(ctx context.Context) error {
-	s.space = space.NewMonitor(s.node)
-	h := s.metricsHandler()
-	if err := s.serveMetrics(ctx, h); err != nil {
-		return err
-	}
-	s.publish(s.web, h)
-	return nil
 }
 
 // startTasks starts the background tasks: membership, state comparison, usage and encryption steps.
@@ -499,7 +480,7 @@ func (s *server) preflight(context.Context) error {
 	return s.tryTransport()
 }
 
-func (s *server) tryLogStore(flag string, p plugs.Choice) error {
+func (s *server) tryLogStore(flag string, p backend.Choice) error {
 	if err := s.plugs.TrySettings(p); err != nil {
 		return logStoreError(flag, p.Name, err)
 	}
@@ -548,46 +529,4 @@ func logStoreError(flag, name string, err error) error {
 		return cmdline.Usagef("%w", err)
 	}
 	return err
-}
-
-// notify sends a state to systemd, as in sd_notify(3): READY=1, STOPPING=1, or STATUS= with a line
-// of text. It does nothing outside systemd.
-func notify(state string) {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
-		return
-	}
-	conn, err := net.Dial("unixgram", socket)
-	if err != nil {
-		return // systemd notices missing notifications itself
-	}
-	defer conn.Close()
-	if err := conn.SetWriteDeadline(time.Now().Add(time.Second)); err != nil { // its queue may be full
-		return
-	}
-	state = strings.ReplaceAll(state, "\n", " ") // the state may quote text from other nodes
-	_, _ = conn.Write([]byte(state))             // as above
-}
-
-// startExtension is how long systemd waits for the next notification from a starting node. The
-// default start timeout is 90 seconds, and a long log on a slow disk may take more.
-const startExtension = time.Minute
-
-// extendStart keeps systemd from killing a node that is still loading its data, until stop is
-// called.
-func extendStart() (stop func()) {
-	quit := make(chan struct{})
-	go func() {
-		tick := time.NewTicker(startExtension / 4)
-		defer tick.Stop()
-		for {
-			notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
-			select {
-			case <-tick.C:
-			case <-quit:
-				return
-			}
-		}
-	}()
-	return func() { close(quit) }
 }

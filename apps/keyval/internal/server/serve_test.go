@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -83,7 +82,7 @@ func TestDefaultLogStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		cfg.Dir = step.dir
-		s := &server{cfg: cfg, plugs: step.table, log: slog.New(slog.DiscardHandler), metrics: metrics.New()}
+		s := &server{cfg: cfg, plugs: step.table, log: slog.New(slog.DiscardHandler), addon: noAddon{}}
 		if err := errors.Join(s.openStorage(t.Context()), s.close()); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/features"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -138,7 +138,7 @@ func (s *server) shadowOptions(dir string) *shadow.Options {
 // would show no differences and the better latency.
 func (s *server) tryShadow(dir string) error {
 	c := s.cfg.Shadow
-	if s.plugs.IsBuiltin(c.Name) && c.Name != plugs.InMemory {
+	if s.plugs.IsBuiltin(c.Name) && c.Name != backend.InMemory {
 		return nil
 	}
 	s.shadowSync.Store(new("has not been checked"))

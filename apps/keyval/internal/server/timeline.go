@@ -33,11 +33,10 @@ func (s *server) loadTimeline() {
 
 // logCalls returns the observer of the named log store.
 func (s *server) logCalls(store string) func(stall.Call, time.Duration, error) {
-	count := s.metrics.LogCalls(store)
+	count := s.addon.LogCalls(store)
 	return func(c stall.Call, took time.Duration, err error) {
 		if count(c, took, err); c == stall.Append {
 			s.timeline.Synced(took)
-			s.etcdMetrics.Synced(took)
 		}
 	}
 }
@@ -67,7 +66,7 @@ func (s *server) reading() timeline.Reading {
 		Revision: status.Revision, MemoryBytes: memoryInUse(),
 		DiskBytes: s.disk.log.Load() + s.disk.snapshots.Load(), FreeBytes: s.disk.free.Load(),
 	}
-	r.Writes, r.Latencies = s.metrics.Commits()
+	r.Writes, r.Latencies = s.counts.Commits()
 	slowest := status.AppliedIndex
 	if status.State == "leader" {
 		for _, m := range s.node.Cluster().Members {

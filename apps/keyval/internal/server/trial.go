@@ -14,11 +14,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -182,7 +182,7 @@ func toRejoin(err error) *formerCluster {
 
 // rejoinFormer prepares a stopped node to join f, and returns the configuration to start with. It changes
 // nothing until f has a leader.
-func rejoinFormer(ctx context.Context, c Config, p plugs.Table, log *slog.Logger, f *formerCluster) (_ Config, err error) {
+func rejoinFormer(ctx context.Context, c Config, p backend.Table, log *slog.Logger, f *formerCluster) (_ Config, err error) {
 	if c.InMemory() {
 		return c.joining(f), nil
 	}
@@ -193,7 +193,7 @@ func rejoinFormer(ctx context.Context, c Config, p plugs.Table, log *slog.Logger
 	defer func() { err = errors.Join(err, dir.Discard()) }()
 	log.Warn("this node has founded a cluster by mistake, and no client has written to it: it rejoins its former cluster once that has a leader; if that cluster has lost its quorum for good, run keyval recover on a member that has its data; to keep the new cluster, stop the node and delete the file",
 		"cluster", f.ID, "file", filepath.Join(dir.Path(), contestedName))
-	notify("STATUS=waiting for a leader of cluster " + f.ID)
+	c.Systemd.notify("STATUS=waiting for a leader of cluster " + f.ID)
 	record := rejoin.Record{HTTPAddrs: f.HTTPAddrs, RaftAddrs: f.RaftAddrs, Link: c.link()}
 	for {
 		found, err := rejoin.Find(ctx, rejoin.Request{Dir: dir, Record: record, Plugs: p, Token: c.JoinToken})

@@ -94,7 +94,7 @@ func (s *server) dirVanished() bool {
 		reason := fmt.Sprintf("this node's data directory has vanished (%v), so it acknowledges no writes and does not vote", lost)
 		advice := s.vanishedAdvice()
 		s.log.Error(reason, "remedy", advice)
-		notify("STATUS=" + reason + ": " + advice)
+		s.cfg.Systemd.notify("STATUS=" + reason + ": " + advice)
 		w.report.Store(&api.Warning{Code: api.WarningDataDirectory, Message: reason, Remedy: advice})
 		close(w.found)
 	})

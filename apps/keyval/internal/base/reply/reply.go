@@ -8,8 +8,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -40,8 +38,11 @@ func NewProblem(status int, code, detail string) *api.Problem {
 // Problem writes p.
 func Problem(w http.ResponseWriter, p *api.Problem) { write(w, p.Status, api.ProblemType, p) }
 
+// PermissionDenied is gRPC's code of that name.
+const PermissionDenied = 7
+
 // Status answers a gRPC call with an error, whose text must be printable ASCII without a percent sign.
-func Status(w http.ResponseWriter, code codes.Code, text string) {
+func Status[Code ~uint32 | int](w http.ResponseWriter, code Code, text string) {
 	w.Header().Set("Content-Type", "application/grpc")
 	w.Header().Set("Grpc-Status", strconv.Itoa(int(code)))
 	w.Header().Set("Grpc-Message", text)

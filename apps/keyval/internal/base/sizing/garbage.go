@@ -28,6 +28,19 @@ func PaceCommand() (stop func()) {
 	return paceGarbage(smallCommandHeap)
 }
 
+// PaceBuffers limits the garbage of a command whose heap is a few large buffers, which are cheap to collect,
+// until stop is called.
+func PaceBuffers() (stop func()) {
+	if !mayPace() {
+		return func() {}
+	}
+	before := debug.SetGCPercent(25)
+	return func() { debug.SetGCPercent(before) }
+}
+
+// mayPace reports whether the process is keyval's, and its user has not set GOGC.
+func mayPace() bool { return owned.Load() && os.Getenv("GOGC") == "" }
+
 // garbagePercent returns the GC percentage for a live heap of the given size in bytes. Garbage
 // grows with the square root of that size, which balances collection time against memory saved
 // (Kirisame et al., Optimal heap limits for reducing browser memory use, 2022).
@@ -43,10 +56,9 @@ type pacer struct {
 	stopped bool
 }
 
-// paceGarbage limits the garbage of a large heap until stop is called. It does nothing if GOGC is
-// set.
+// paceGarbage limits the garbage of a large heap until stop is called.
 func paceGarbage(small float64) (stop func()) {
-	if os.Getenv("GOGC") != "" {
+	if !mayPace() {
 		return func() {}
 	}
 	p := &pacer{small: small}

@@ -28,6 +28,7 @@ func gcPercent() uint64 {
 // The percentage follows the live heap up and down, and returns to the default.
 func TestPaceGarbage(t *testing.T) {
 	t.Setenv("GOGC", "")
+	own(t)
 	stop := paceGarbage(16 << 20)
 	for _, c := range []struct {
 		live int

@@ -5,9 +5,19 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
+	"sync/atomic"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
+
+var (
+	owned atomic.Bool // see Own
+	set   atomic.Bool // Budget has set Go's memory limit
+)
+
+// Own lets this package set the memory limit and pace the garbage collector. Without it, the process belongs
+// to a program that embeds keyval.
+func Own() { owned.Store(true) }
 
 // Limit returns the memory that the machine, the container and the rlimits leave this process, or 0 if
 // that is unknown.
@@ -24,23 +34,25 @@ func Limit() uint64 {
 	return limit
 }
 
-// Usable is like [Limit], but also obeys GOMEMLIMIT: it returns the memory of which [Budget] is nine tenths.
+// Usable is like [Limit], but also obeys a memory limit that the user or the program has given Go: it returns
+// the memory of which [Budget] is nine tenths.
 func Usable() uint64 {
 	limit, soft := Limit(), debug.SetMemoryLimit(-1)
-	if os.Getenv("GOMEMLIMIT") == "" || soft == math.MaxInt64 {
+	if set.Load() || soft == math.MaxInt64 {
 		return limit
 	}
 	implied := uint64(soft) + uint64(soft)/9 //nolint:gosec // it is not negative
 	return min(implied, cmp.Or(limit, implied))
 }
 
-// Budget sets Go's memory limit below [Limit], unless GOMEMLIMIT has set it, so that garbage cannot
-// exhaust the memory. It returns the memory that the process may then use, or 0 if that is unknown.
+// Budget returns the memory that the process may use, or 0 if that is unknown. After [Own], and unless
+// GOMEMLIMIT is set, it makes that Go's memory limit, so that garbage cannot exhaust the memory.
 func Budget() uint64 {
 	budget := min(mappable(), cmp.Or(Limit(), math.MaxInt64))
 	if budget < math.MaxInt64 {
 		budget = budget / 10 * 9 // the rest is for memory that Go does not count
-		if os.Getenv("GOMEMLIMIT") == "" {
+		if owned.Load() && os.Getenv("GOMEMLIMIT") == "" {
+			set.Store(true)
 			debug.SetMemoryLimit(int64(budget))
 		}
 	}

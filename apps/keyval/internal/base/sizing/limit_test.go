@@ -6,6 +6,12 @@ import (
 	"testing"
 )
 
+func own(t *testing.T) {
+	t.Helper()
+	Own()
+	t.Cleanup(func() { owned.Store(false) })
+}
+
 // Without a limit for Go, garbage would take the memory that a restore was promised.
 func TestBudgetLimitsGarbage(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "")
@@ -13,6 +19,10 @@ func TestBudgetLimitsGarbage(t *testing.T) {
 	if Limit() == 0 {
 		t.Skip("this system does not report its memory")
 	}
+	if got, soft := Budget(), debug.SetMemoryLimit(-1); got == 0 || soft != math.MaxInt64 {
+		t.Errorf("in another program's process: got a budget of %d and a limit for Go of %d, want only a budget", got, soft)
+	}
+	own(t)
 	if got, soft := Budget(), debug.SetMemoryLimit(-1); got == 0 || got >= Limit() || soft != int64(got) {
 		t.Errorf("got a budget of %d and a limit for Go of %d, want them equal and below %d", got, soft, Limit())
 	}

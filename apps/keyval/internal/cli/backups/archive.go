@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -156,9 +155,7 @@ func runArchiver(ctx context.Context, s *session.Session, o archive.Options) err
 	if err := at.Create(); err != nil {
 		return session.CannotWrite(at.String(), err)
 	}
-	if s.Getenv("GOGC") == "" { // its heap is a few large buffers, which are cheap to collect
-		defer debug.SetGCPercent(debug.SetGCPercent(25))
-	}
+	defer sizing.PaceBuffers()()
 	log := logqueue.New(s.Stderr, func(to io.Writer) *slog.Logger { return newLogger(s, to) }) // a log that is not read must not stop the backup
 	defer log.Close()
 	o.Name, o.Logger = at.String(), newLogger(s, log)

@@ -11,6 +11,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/accessdiff"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/client"
@@ -34,7 +35,7 @@ func (i *etcdImport) announceAccess(ctx context.Context) error {
 	i.plan.announced = true
 	there, err := i.source.Access(ctx)
 	empty := len(there.Users)+len(there.Roles) == 0
-	switch denied := errors.Is(err, etcdsource.ErrDenied); {
+	switch denied := errors.Is(err, etcddata.ErrDenied); {
 	case denied && i.etcdFlags.access:
 		return errors.New("only etcd's root user can read its users and roles; nothing was changed: name that user with -from-user, or omit -access")
 	case denied:

@@ -9,7 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsnap"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -18,7 +18,7 @@ import (
 
 // ownExtras is what an import takes from a snapshot that keyval wrote, beyond etcd's own data.
 type ownExtras struct {
-	*etcdsnap.Extras // nil for any other source
+	*etcddata.Extras // nil for any other source
 	// settings is nil unless the import replaces the cluster's data with all of the snapshot.
 	settings *pb.Settings
 	// quotas are empty if settings is nil.
@@ -30,7 +30,7 @@ type ownExtras struct {
 // readExtras decides which of the source's extras the import takes.
 func (i *etcdImport) readExtras(ctx context.Context) (err error) {
 	source, has := i.source.(interface {
-		Extras() (*etcdsnap.Extras, error)
+		Extras() (*etcddata.Extras, error)
 	})
 	if !has {
 		return nil

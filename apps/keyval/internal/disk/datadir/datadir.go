@@ -23,6 +23,9 @@ var (
 
 	// ErrReadOnly is returned for a change to a directory that was opened for reading.
 	ErrReadOnly = errors.New("the data directory is open for reading only")
+
+	// ErrInUse means that another node or command has the directory's lock.
+	ErrInUse = errors.New("in use by another keyval")
 )
 
 // Dir is a data directory that this process has locked. It is safe for concurrent use. Methods that

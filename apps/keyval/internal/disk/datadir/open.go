@@ -418,7 +418,7 @@ func (d *Dir) share() error {
 }
 
 func (d *Dir) inUse() error {
-	return fmt.Errorf("%s is in use by another keyval: stop that one, or use another directory", d.path)
+	return fmt.Errorf("%s is %w: stop that one, or use another directory", d.path, ErrInUse)
 }
 
 // createdFiles records what Open created, so that Discard can remove it.

@@ -12,9 +12,9 @@ import (
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
@@ -36,24 +36,9 @@ const (
 	keyOthers = "others" // a snapshotpb.Others with leases, roles, users and tokens
 )
 
-// Extras is what a snapshot that keyval wrote holds beyond etcd's own data.
-type Extras struct {
-	// Settings has the settings that were set, and omits those that had their defaults.
-	Settings *commandpb.Settings
-	Quotas   []*commandpb.Quota
-	// LastID is the highest id that was assigned to a user, token, lease or session.
-	LastID uint64
-	// Access has the users, roles and tokens, with their ids, rights and hashes. It is nil if etcd
-	// has since changed a user or a role, because it might revive access that was revoked there.
-	Access *access.Records
-	// Leases has the exact TTLs and the owners, by id, of the leases that have an owner or a TTL with
-	// a fraction of a second. It omits those that have ended in etcd, and the owners if Access is nil.
-	Leases map[uint64]fsm.Lease
-}
-
 // ReadExtras reads the extras of an etcd database. It returns nil if the database does not descend
 // from a snapshot that keyval wrote. The result stays valid after tx ends.
-func ReadExtras(tx *bbolt.Tx) (*Extras, error) {
+func ReadExtras(tx *bbolt.Tx) (*etcddata.Extras, error) {
 	if tx.Bucket([]byte(bucketKeyval)) == nil {
 		return nil, nil //nolint:nilnil // most databases have none
 	}
@@ -62,7 +47,7 @@ func ReadExtras(tx *bbolt.Tx) (*Extras, error) {
 	if err := cmp.Or(readMessage(tx, keyHeader, &header), readMessage(tx, keyOthers, &others)); err != nil {
 		return nil, fmt.Errorf("bucket %s: %w", bucketKeyval, err)
 	}
-	e := &Extras{Settings: header.GetSettings(), Quotas: header.GetQuotas(), LastID: header.GetLastId(), Leases: map[uint64]fsm.Lease{}}
+	e := &etcddata.Extras{Settings: header.GetSettings(), Quotas: header.GetQuotas(), LastID: header.GetLastId(), Leases: map[uint64]fsm.Lease{}}
 	if bytes.Equal(get(tx, bucketAuth, keyAuthRevision), authRevision(header.GetAccessChanges())) {
 		e.Access = &access.Records{
 			Enforced: bytes.Equal(get(tx, bucketAuth, keyAuthEnabled), []byte{1}), // enabling it takes no revision

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -131,7 +132,7 @@ func TestUsersHaveHashesForEtcd(t *testing.T) {
 	})
 }
 
-func readExtras(t *testing.T, db *bbolt.DB) (e *Extras) {
+func readExtras(t *testing.T, db *bbolt.DB) (e *etcddata.Extras) {
 	t.Helper()
 	update(t, db, func(tx *bbolt.Tx) (err error) {
 		e, err = ReadExtras(tx)

@@ -16,7 +16,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsnap"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
+	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -37,20 +38,7 @@ var (
 type Dir struct {
 	Source
 	Contents
-
-	Cluster     uint64
-	Self        Member
-	Others      []Member // ascending by id
-	Term, Index uint64   // of the newest entry
-
-	// StorageVersion is the release that wrote the data, such as 3.6.0, or "" before 3.6.
-	StorageVersion string
-
-	Committed Checkpoint // the newest
-	// AccessRevision counts the changes of users and roles.
-	AccessRevision uint64
-
-	Extras *etcdsnap.Extras // nil unless the data descends from a snapshot that keyval wrote
+	etcddata.Info
 
 	saved *saved
 	log   *wal
@@ -69,11 +57,11 @@ var (
 // OpenDir reads a member's database and the files of its log, oldest first. It changes none of them,
 // and fails if the result could lack a write.
 func OpenDir(ctx context.Context, database string, logs []string) (*Dir, error) {
-	return openChecked(ctx, database, func(f *file, extras *etcdsnap.Extras) (*Dir, error) { return f.readDir(ctx, logs, extras) })
+	return openChecked(ctx, database, func(f *file, extras *etcddata.Extras) (*Dir, error) { return f.readDir(ctx, logs, extras) })
 }
 
 // openChecked opens a database, reads it with read, and adds the remedy to any error.
-func openChecked(ctx context.Context, database string, read func(*file, *etcdsnap.Extras) (*Dir, error)) (_ *Dir, err error) {
+func openChecked(ctx context.Context, database string, read func(*file, *etcddata.Extras) (*Dir, error)) (_ *Dir, err error) {
 	var f *file
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
@@ -123,7 +111,7 @@ func openChecked(ctx context.Context, database string, read func(*file, *etcdsna
 	return d, nil
 }
 
-func (f *file) readDir(ctx context.Context, logs []string, extras *etcdsnap.Extras) (*Dir, error) {
+func (f *file) readDir(ctx context.Context, logs []string, extras *etcddata.Extras) (*Dir, error) {
 	w, err := readWAL(logs, f.number(bucketMeta, keyApplied))
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", err, errDamaged)
@@ -146,10 +134,10 @@ func (f *file) readDir(ctx context.Context, logs []string, extras *etcdsnap.Extr
 	return d, nil
 }
 
-func byID(a, b Member) int { return cmp.Compare(a.ID, b.ID) }
+func byID(a, b etcddata.Member) int { return cmp.Compare(a.ID, b.ID) }
 
 // readKeys returns all of a Dir but its members.
-func (f *file) readKeys(ctx context.Context, w *wal, extras *etcdsnap.Extras) (*Dir, error) {
+func (f *file) readKeys(ctx context.Context, w *wal, extras *etcddata.Extras) (*Dir, error) {
 	limits := fsm.New().Settings()
 	h := &history{maxRevisions: limits.GetHistoryRevisions(), maxBytes: limits.GetHistoryBytes()}
 	if extras != nil { // keyval applies lower limits itself
@@ -167,15 +155,15 @@ func (f *file) readKeys(ctx context.Context, w *wal, extras *etcdsnap.Extras) (*
 		s.checksum += l.row.hash()
 	}
 	d := &Dir{
-		Source: f, Contents: s, Cluster: w.cluster, Term: w.last.term, Index: w.last.index,
-		AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras, saved: s, log: w,
+		Source: f, Contents: s, saved: s, log: w,
+		Info: etcddata.Info{Cluster: w.cluster, Term: w.last.term, Index: w.last.index, AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras},
 	}
 	if w.applied > d.Index { // a follower applies committed entries while it stores them
 		d.Term, d.Index = max(d.Term, f.number(bucketMeta, keyAppliedTerm)), w.applied
 	}
 	if committed >= h.oldest {
 		index := max(w.commit, w.applied)
-		d.Committed = Checkpoint{index, keyvalRevision(committed), s.checksumAt(committed), d.leasesAt(index), d.accessAt(index)}
+		d.Committed = etcddata.Checkpoint{Index: index, Revision: keyvalRevision(committed), Checksum: s.checksumAt(committed), Leases: d.leasesAt(index), Access: d.accessAt(index)}
 	}
 	w.requests = nil
 	return d, nil
@@ -219,4 +207,20 @@ func (f *file) alarms() (map[alarm]bool, error) {
 		all[alarm{a.GetMemberID(), a.GetAlarm()}] = true
 		return err
 	})
+}
+
+// Data returns d in the form that a conversion takes.
+func (d *Dir) Data() *etcddata.Dir { return &etcddata.Dir{Info: d.Info, Reader: d} }
+
+// Rules returns the users and roles as keyval's, and the highest id that they use.
+func (d *Dir) Rules(ctx context.Context) (_ access.Records, lastID uint64, _ error) {
+	users, err := d.Access(ctx)
+	if err != nil {
+		return access.Records{}, 0, err
+	}
+	rules, lastID, err := users.Rules(0)
+	if err != nil {
+		return access.Records{}, 0, fmt.Errorf("%w: start etcd, and replace or delete it", err)
+	}
+	return rules.Records(), lastID, nil
 }

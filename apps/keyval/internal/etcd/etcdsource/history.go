@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -162,17 +163,6 @@ func (s *saved) checksumAt(revision int64) uint64 {
 	return sum
 }
 
-// A Checkpoint describes the state after an entry of etcd's log that is known to be committed. Every
-// member that has the entry must have had the same state.
-type Checkpoint struct {
-	Index    uint64
-	Revision uint64
-	Checksum uint64 // of the keys
-	// These are 0 if they are unknown.
-	Leases uint64 // a checksum
-	Access uint64 // see [Dir.AccessRevision]; passwords cannot be compared, since each member of 3.4 salts its own
-}
-
 // leasesAt returns a checksum of the leases after an entry, or 0 if later entries may have changed them.
 func (d *Dir) leasesAt(index uint64) uint64 {
 	if index+1 < d.log.first || index < d.log.lastOfLeases {
@@ -196,7 +186,7 @@ func (d *Dir) accessAt(index uint64) uint64 {
 
 // Contradicts reports whether d had other keys, leases or users than a member at its checkpoint. d must
 // have the newest log of the cluster. What d no longer knows of that time does not contradict it.
-func (d *Dir) Contradicts(c Checkpoint) bool {
+func (d *Dir) Contradicts(c etcddata.Checkpoint) bool {
 	if c.Index > d.Index {
 		return false
 	}

@@ -6,6 +6,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 )
 
 // writes returns the events that write the values to a new key, from revision 2 on.
@@ -54,21 +56,21 @@ func TestContradicts(t *testing.T) {
 	events := writes(t, "k", "a", "b", "c")
 	s := &saved{revision: 4, history: &history{oldest: 2, events: events[1:]}, checksum: events[2].after.hash(), leases: map[int64]int64{7: 60}}
 	log := &wal{first: 10, applied: 20, lastOfLeases: 19, lastOfAccess: 19, changes: []change{{index: 20, kind: changeNothing}}}
-	d := &Dir{Contents: s, saved: s, Index: 20, AccessRevision: 4, log: log}
+	d := &Dir{Contents: s, saved: s, Info: etcddata.Info{Index: 20, AccessRevision: 4}, log: log}
 	other := writes(t, "k", "a", "x")[1].after.hash()
 	for _, tt := range []struct {
 		name string
-		at   Checkpoint
+		at   etcddata.Checkpoint
 		want bool
 	}{
-		{"same state", Checkpoint{20, 3, s.checksum, d.leasesAt(20), 4}, false},
-		{"same keys earlier, before leases and users changed", Checkpoint{18, 2, events[1].after.hash(), 1, 3}, false},
-		{"other keys earlier", Checkpoint{18, 2, other, 0, 0}, true},
-		{"a revision that d lacks", Checkpoint{19, 4, other, 0, 0}, true},
-		{"a revision that no entry explains", Checkpoint{19, 2, events[1].after.hash(), 0, 0}, true},
-		{"other leases", Checkpoint{19, 3, s.checksum, 1, 4}, true},
-		{"a change of users that d has missed", Checkpoint{19, 3, s.checksum, 0, 5}, true},
-		{"before the history", Checkpoint{5, 0, 0, 1, 1}, false},
+		{"same state", etcddata.Checkpoint{Index: 20, Revision: 3, Checksum: s.checksum, Leases: d.leasesAt(20), Access: 4}, false},
+		{"same keys earlier, before leases and users changed", etcddata.Checkpoint{Index: 18, Revision: 2, Checksum: events[1].after.hash(), Leases: 1, Access: 3}, false},
+		{"other keys earlier", etcddata.Checkpoint{Index: 18, Revision: 2, Checksum: other, Leases: 0, Access: 0}, true},
+		{"a revision that d lacks", etcddata.Checkpoint{Index: 19, Revision: 4, Checksum: other, Leases: 0, Access: 0}, true},
+		{"a revision that no entry explains", etcddata.Checkpoint{Index: 19, Revision: 2, Checksum: events[1].after.hash(), Leases: 0, Access: 0}, true},
+		{"other leases", etcddata.Checkpoint{Index: 19, Revision: 3, Checksum: s.checksum, Leases: 1, Access: 4}, true},
+		{"a change of users that d has missed", etcddata.Checkpoint{Index: 19, Revision: 3, Checksum: s.checksum, Leases: 0, Access: 5}, true},
+		{"before the history", etcddata.Checkpoint{Index: 5, Revision: 0, Checksum: 0, Leases: 1, Access: 1}, false},
 	} {
 		if got := d.Contradicts(tt.at); got != tt.want {
 			t.Errorf("%s: got %t, want %t", tt.name, got, tt.want)

@@ -14,25 +14,19 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-)
 
-// A Member is a member of an etcd cluster.
-type Member struct {
-	ID       uint64   `json:"id"`
-	Name     string   `json:"name"` // empty if it has never started
-	PeerURLs []string `json:"peerURLs"`
-	Learner  bool     `json:"isLearner"`
-}
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
+)
 
 // A roster is the membership that etcd had after an entry of its log.
 type roster struct {
 	index   uint64
-	members map[uint64]Member
+	members map[uint64]etcddata.Member
 	removed map[uint64]bool
 }
 
 func newRoster(index uint64) *roster {
-	return &roster{index, map[uint64]Member{}, map[uint64]bool{}}
+	return &roster{index, map[uint64]etcddata.Member{}, map[uint64]bool{}}
 }
 
 // members returns the members as of the newest entry, by id. It starts from the state that etcd itself
@@ -40,12 +34,12 @@ func newRoster(index uint64) *roster {
 //
 // Since 3.6, that state is the database. Earlier releases use their newest .snap file, and their
 // database can list members of a cluster that it was restored from, and miss names and promotions.
-func (f *file) members(w *wal, snapDirs []string) (map[uint64]Member, error) {
+func (f *file) members(w *wal, snapDirs []string) (map[uint64]etcddata.Member, error) {
 	stored, err := f.roster(w.applied)
 	if err != nil {
 		return nil, err
 	}
-	var members map[uint64]Member
+	var members map[uint64]etcddata.Member
 	if f.get(bucketMeta, keyStorageVersion) != nil { // since 3.6
 		members, err = stored.afterAnyLimit(w.changes)
 	} else {
@@ -70,7 +64,7 @@ func (f *file) members(w *wal, snapDirs []string) (map[uint64]Member, error) {
 // the log still has that. Such a member has data before it has started.
 func foundersName(changes []change, id uint64) string {
 	for _, c := range changes {
-		var m Member
+		var m etcddata.Member
 		if c.kind == changeAdd && c.member == id && json.Unmarshal(c.attributes, &m) == nil {
 			return m.Name
 		}
@@ -83,7 +77,7 @@ func (f *file) roster(index uint64) (*roster, error) {
 	r := newRoster(index)
 	return r, errors.Join(
 		f.each(bucketMembers, func(_, value []byte) error {
-			var m Member
+			var m etcddata.Member
 			err := json.Unmarshal(value, &m)
 			r.members[m.ID] = m
 			return err
@@ -149,7 +143,7 @@ func readSnap(name string, index uint64) (*roster, error) {
 	}
 	r, cluster := newRoster(index), store.Root.Children.Cluster.Children
 	for name, n := range cluster["members"].Children {
-		var m Member
+		var m etcddata.Member
 		if m.ID, err = strconv.ParseUint(name, 16, 64); err != nil {
 			return nil, err
 		}
@@ -172,21 +166,21 @@ func readSnap(name string, index uint64) (*roster, error) {
 
 // afterAnyLimit is like after, for an etcd whose --max-learners is unknown. It fails if the limit
 // decides about a voter or a member that has started.
-func (r *roster) afterAnyLimit(changes []change) (map[uint64]Member, error) {
+func (r *roster) afterAnyLimit(changes []change) (map[uint64]etcddata.Member, error) {
 	learners, additions := countLearners(r.members), 0
 	for _, c := range changes {
 		if c.index > r.index && c.kind == changeAddLearner {
 			additions++
 		}
 	}
-	var members, certain map[uint64]Member
+	var members, certain map[uint64]etcddata.Member
 	for limit := max(1, learners); limit <= max(1, learners+additions); limit++ {
 		after, err := r.after(changes, limit)
 		if err != nil {
 			return nil, err
 		}
 		used := maps.Clone(after)
-		maps.DeleteFunc(used, func(_ uint64, m Member) bool { return m.Learner && m.Name == "" })
+		maps.DeleteFunc(used, func(_ uint64, m etcddata.Member) bool { return m.Learner && m.Name == "" })
 		if members == nil {
 			members, certain = after, used
 		} else if !reflect.DeepEqual(used, certain) {
@@ -196,7 +190,7 @@ func (r *roster) afterAnyLimit(changes []change) (map[uint64]Member, error) {
 	return members, nil
 }
 
-func countLearners(members map[uint64]Member) (n int) {
+func countLearners(members map[uint64]etcddata.Member) (n int) {
 	for _, m := range members {
 		if m.Learner {
 			n++
@@ -206,7 +200,7 @@ func countLearners(members map[uint64]Member) (n int) {
 }
 
 // after returns the members after those changes that r lacks.
-func (r *roster) after(changes []change, maxLearners int) (map[uint64]Member, error) {
+func (r *roster) after(changes []change, maxLearners int) (map[uint64]etcddata.Member, error) {
 	next := &roster{r.index, maps.Clone(r.members), maps.Clone(r.removed)}
 	for _, c := range changes {
 		if c.index <= r.index {
@@ -231,7 +225,7 @@ func (r *roster) apply(c change, maxLearners int) error {
 		return nil
 	}
 	var given struct {
-		Member
+		etcddata.Member
 		Promote bool `json:"isPromote"`
 	}
 	if err := json.Unmarshal(c.attributes, &given); err != nil {
@@ -248,7 +242,7 @@ func (r *roster) apply(c change, maxLearners int) error {
 	case known && c.kind == changeUpdate:
 		m.PeerURLs = given.PeerURLs
 	case !known && adds && !given.Promote && (c.kind == changeAdd || countLearners(r.members) < maxLearners):
-		m = Member{ID: c.member, Name: given.Name, PeerURLs: given.PeerURLs, Learner: c.kind == changeAddLearner}
+		m = etcddata.Member{ID: c.member, Name: given.Name, PeerURLs: given.PeerURLs, Learner: c.kind == changeAddLearner}
 	default:
 		return nil
 	}
@@ -304,7 +298,7 @@ func parseChange(kind uint64, e entry, m message) (c change, ok bool, err error)
 	case m.bytes[v3Attributes] != nil:
 		request, err := parseMessage(m.bytes[v3Attributes])
 		attributes, invalid := parseMessage(request.bytes[2])
-		named, _ := json.Marshal(Member{Name: string(attributes.bytes[1])}) // never fails
+		named, _ := json.Marshal(etcddata.Member{Name: string(attributes.bytes[1])}) // never fails
 		return change{e.index, changeName, request.number(1), named}, true, cmp.Or(err, invalid)
 	}
 	return change{}, false, nil

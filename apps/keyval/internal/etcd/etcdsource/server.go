@@ -29,6 +29,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 )
 
 // Config describes how to connect to an etcd.
@@ -241,7 +242,7 @@ func (s *server) explain(err error) error {
 	case errors.Is(about, rpctypes.ErrAuthFailed):
 		return fmt.Errorf("cannot log in to etcd as %s: wrong name or password", s.user)
 	case errors.Is(about, rpctypes.ErrPermissionDenied):
-		return fmt.Errorf("%w to some of this data: log in as a user with the root role, or use a -prefix that you may read", ErrDenied)
+		return fmt.Errorf("%w to some of this data: log in as a user with the root role, or use a -prefix that you may read", etcddata.ErrDenied)
 	case isServerError(err):
 		return fmt.Errorf("etcd: %s", strings.TrimPrefix(rpctypes.ErrorDesc(err), "etcdserver: "))
 	case status.Code(err) == codes.Unavailable:

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
@@ -259,7 +260,7 @@ func TestServerErrors(t *testing.T) {
 		"nobody there":     {change: func(c *Config) { c.Addresses = free }, want: "connection refused"},
 		"no login":         {fake: &fake{password: "secret"}, want: "-from-user"},
 		"a wrong password": {fake: &fake{password: "secret"}, change: func(c *Config) { c.User = "root" }, want: "wrong name or password"},
-		"no right":         {fake: &fake{fault: always(rpctypes.ErrGRPCPermissionDenied)}, want: ErrDenied.Error()},
+		"no right":         {fake: &fake{fault: always(rpctypes.ErrGRPCPermissionDenied)}, want: etcddata.ErrDenied.Error()},
 		"compacted":        {fake: &fake{fault: always(rpctypes.ErrGRPCCompacted)}, want: ErrCompacted.Error()},
 		"no leader":        {fake: &fake{fault: always(rpctypes.ErrGRPCNoLeader)}, change: func(c *Config) { c.RetryTimeout = time.Millisecond }, want: "etcd: no leader"},
 	} {

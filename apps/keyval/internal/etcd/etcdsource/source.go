@@ -9,13 +9,8 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-var (
-	// ErrCompacted means that etcd compacted the revision during the read. Start over.
-	ErrCompacted = errors.New("etcd has compacted the revision that was read")
-
-	// ErrDenied means that etcd denied permission to read.
-	ErrDenied = errors.New("etcd denies access")
-)
+// ErrCompacted means that etcd compacted the revision during the read. Start over.
+var ErrCompacted = errors.New("etcd has compacted the revision that was read")
 
 // Source is a running etcd or a snapshot of one.
 type Source interface {

@@ -17,24 +17,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsnap"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 )
-
-// A Status is what a member of a running etcd says about itself.
-type Status struct {
-	Member
-	Err error // why it did not answer; the other fields are then zero
-
-	Version     string
-	Term, Index uint64 // its term, and its newest committed entry
-	// Hash covers the member's history from the revision Compacted to one that all members have.
-	// HashErr is why it is unknown.
-	Hash      uint32
-	Compacted int64
-	HashErr   error
-
-	revision, size int64
-}
 
 // askTimeout limits a request for a member's status, and hashTimeout one for its hash, for which it
 // reads all keys. A snapshot may pause for as long as the latter.
@@ -45,7 +29,7 @@ const (
 
 // Survey asks a running etcd for its members, and each of them for its status and its hash. The member
 // that c leads to is first.
-func Survey(ctx context.Context, c Config) (_ []Status, err error) {
+func (c Config) Survey(ctx context.Context) (_ []etcddata.Status, err error) {
 	first, err := newServer(c)
 	if err != nil {
 		return nil, err
@@ -66,9 +50,9 @@ func Survey(ctx context.Context, c Config) (_ []Status, err error) {
 	if err != nil {
 		return nil, err
 	}
-	all := make([]Status, 1, len(list.GetMembers()))
+	all := make([]etcddata.Status, 1, len(list.GetMembers()))
 	for _, m := range list.GetMembers() {
-		st := Status{Member: Member{ID: m.GetID(), Name: m.GetName(), PeerURLs: m.GetPeerURLs(), Learner: m.GetIsLearner()}}
+		st := etcddata.Status{Member: etcddata.Member{ID: m.GetID(), Name: m.GetName(), PeerURLs: m.GetPeerURLs(), Learner: m.GetIsLearner()}}
 		if len(st.PeerURLs) == 0 {
 			return nil, fmt.Errorf("member %x has no peer URL", st.ID)
 		}
@@ -83,7 +67,7 @@ func Survey(ctx context.Context, c Config) (_ []Status, err error) {
 	if all[0].ID == 0 {
 		return nil, fmt.Errorf("member %x %w", list.GetHeader().GetMemberId(), errRemoved)
 	}
-	each := func(ask func(*server, *Status)) {
+	each := func(ask func(*server, *etcddata.Status)) {
 		var asking sync.WaitGroup
 		for i := range all {
 			if all[i].Err == nil {
@@ -92,14 +76,14 @@ func Survey(ctx context.Context, c Config) (_ []Status, err error) {
 		}
 		asking.Wait()
 	}
-	each(func(s *server, st *Status) { st.Err = s.status(ctx, st) })
+	each(func(s *server, st *etcddata.Status) { st.Err = s.status(ctx, st) })
 	shared := int64(math.MaxInt64)
 	for _, st := range all {
 		if st.Err == nil && !st.Learner {
-			shared = min(shared, st.revision)
+			shared = min(shared, st.Revision)
 		}
 	}
-	each(func(s *server, st *Status) { st.HashErr = s.hash(ctx, st, shared) })
+	each(func(s *server, st *etcddata.Status) { st.HashErr = s.hash(ctx, st, shared) })
 	return all, cmp.Or(ctx.Err(), all[0].Err)
 }
 
@@ -135,7 +119,7 @@ func (s *server) tryFor(ctx context.Context, limit time.Duration, ask func(conte
 	return err
 }
 
-func (s *server) status(ctx context.Context, st *Status) error {
+func (s *server) status(ctx context.Context, st *etcddata.Status) error {
 	var r *pb.StatusResponse
 	err := s.tryFor(ctx, askTimeout, func(ctx context.Context) (err error) {
 		r, err = pb.NewMaintenanceClient(s.conn).Status(ctx, &pb.StatusRequest{})
@@ -148,11 +132,11 @@ func (s *server) status(ctx context.Context, st *Status) error {
 		return errors.New("its client URL leads to another member")
 	}
 	st.Version, st.Term, st.Index = r.GetVersion(), r.GetRaftTerm(), r.GetRaftIndex()
-	st.revision, st.size = r.GetHeader().GetRevision(), r.GetDbSize()
+	st.Revision, st.SnapshotSize = r.GetHeader().GetRevision(), uint64(max(r.GetDbSize(), 0))
 	return nil
 }
 
-func (s *server) hash(ctx context.Context, st *Status, revision int64) error {
+func (s *server) hash(ctx context.Context, st *etcddata.Status, revision int64) error {
 	return s.tryFor(ctx, hashTimeout, func(ctx context.Context) error {
 		r, err := pb.NewMaintenanceClient(s.conn).HashKV(ctx, &pb.HashKVRequest{Revision: revision})
 		st.Hash, st.Compacted = r.GetHash(), r.GetCompactRevision()
@@ -160,21 +144,18 @@ func (s *server) hash(ctx context.Context, st *Status, revision int64) error {
 	})
 }
 
-// SnapshotSize returns about how many bytes [Download] writes.
-func (st Status) SnapshotSize() uint64 { return uint64(max(st.size, 0)) }
-
 // Download saves a snapshot of a running etcd in dir, and returns it as the data of the first of the
-// members. The caller removes dir. An error that wraps [ErrDownload] says nothing about the data.
-func Download(ctx context.Context, c Config, members []Status, dir string) (*Dir, error) {
+// members. The caller removes dir. An error that wraps [etcddata.ErrDownload] says nothing about the data.
+func (c Config) Download(ctx context.Context, members []etcddata.Status, dir string) (*etcddata.Dir, error) {
 	name := filepath.Join(dir, "snapshot.db")
 	err := download(ctx, c, name)
 	if err == nil {
 		err = verify(name, func(uint64) {})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDownload, err)
+		return nil, fmt.Errorf("%w: %w", etcddata.ErrDownload, err)
 	}
-	d, err := openChecked(ctx, name, func(f *file, extras *etcdsnap.Extras) (*Dir, error) {
+	d, err := openChecked(ctx, name, func(f *file, extras *etcddata.Extras) (*Dir, error) {
 		return f.readKeys(ctx, &wal{last: position{members[0].Term, members[0].Index}}, extras)
 	})
 	if err != nil {
@@ -185,11 +166,8 @@ func Download(ctx context.Context, c Config, members []Status, dir string) (*Dir
 		d.Others = append(d.Others, m.Member)
 	}
 	slices.SortFunc(d.Others, byID)
-	return d, nil
+	return d.Data(), nil
 }
-
-// ErrDownload means that a snapshot could not be saved.
-var ErrDownload = errors.New("cannot save a snapshot")
 
 func download(ctx context.Context, c Config, name string) (err error) {
 	s, err := newServer(c)

@@ -15,9 +15,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
@@ -105,8 +105,8 @@ func scratchDir(dir, logDir string) (string, error) {
 func measure(ctx context.Context, place string, stores map[string]logstore.Opener) (speeds []LogSpeed, err error) {
 	var all []*timedStore
 	for _, name := range slices.Sorted(maps.Keys(stores)) {
-		if name != plugs.InMemory {
-			all = append(all, &timedStore{name: name, opener: stores[name], custom: !plugs.Table{LogStores: stores}.IsBuiltin(name)})
+		if name != backend.InMemory {
+			all = append(all, &timedStore{name: name, opener: stores[name], custom: !backend.Table{LogStores: stores}.IsBuiltin(name)})
 		}
 	}
 	if err := alternate(ctx, place, all); err != nil {

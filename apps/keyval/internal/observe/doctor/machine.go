@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/guard"
@@ -153,7 +153,7 @@ func (m Machine) checkLog(d *datadir.Dir) (err error) {
 		return nil
 	}
 	name := d.Marker().LogStore
-	builtin := plugs.Table{LogStores: m.LogStores}.IsBuiltin(name)
+	builtin := backend.Table{LogStores: m.LogStores}.IsBuiltin(name)
 	if err := logcheck.CheckFiles(d, m.Dir, builtin); err != nil || !builtin {
 		return err
 	}
@@ -308,7 +308,7 @@ func (m Machine) judgeLogStores(ctx context.Context, r *Report, logDir string) {
 	if m.LogStore != "" && m.LogStores[m.LogStore] == nil {
 		r.missing("the log store "+m.LogStore, "this program does not have it: run the doctor command of the node's program")
 	}
-	if m.LogStores[m.LogStore] != nil && !(plugs.Table{LogStores: m.LogStores}).IsBuiltin(m.LogStore) {
+	if m.LogStores[m.LogStore] != nil && !(backend.Table{LogStores: m.LogStores}).IsBuiltin(m.LogStore) {
 		// They are not stored, and may name the node's own files or database.
 		r.missing("the settings of the log store "+m.LogStore, "only its defaults were tried: if -log-store has settings, try them with keyval bench -log-stores "+m.LogStore+":SETTINGS")
 	}

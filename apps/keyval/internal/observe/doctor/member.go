@@ -1,14 +1,13 @@
 package doctor
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"math"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
-
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
@@ -248,24 +247,26 @@ func (a appends) quantile(q float64) float64 {
 	return lower
 }
 
+// appendSample matches a line of the histogram of appends in a node's metrics. A node has one log store. A
+// parser of the whole format would link Prometheus into every node.
+var appendSample = regexp.MustCompile(`(?m)^keyval_log_store_seconds_(bucket|sum|count)\{call="append",.*?(?:le="([^"]+)")?\} (\S+)$`)
+
 // appendsIn extracts the append statistics from a node's metrics.
 func appendsIn(metrics []byte) (all appends, err error) {
-	parser := expfmt.NewTextParser(model.UTF8Validation)
-	families, err := parser.TextToMetricFamilies(bytes.NewReader(metrics))
-	if err != nil {
-		return all, fmt.Errorf("cannot parse its metrics: %w", err)
-	}
-	for _, m := range families["keyval_log_store_seconds"].GetMetric() {
-		for _, label := range m.GetLabel() {
-			if label.GetName() == "call" && label.GetValue() == "append" {
-				all.count += float64(m.GetHistogram().GetSampleCount())
-				all.seconds += m.GetHistogram().GetSampleSum()
-				for _, b := range m.GetHistogram().GetBucket() { // a node has one log store
-					all.buckets = append(all.buckets, bucket{b.GetUpperBound(), float64(b.GetCumulativeCount())})
-					if b.GetUpperBound() <= slowWrite.Seconds() {
-						all.fast = float64(b.GetCumulativeCount())
-					}
-				}
+	for _, m := range appendSample.FindAllStringSubmatch(string(metrics), -1) {
+		upper, errUpper := strconv.ParseFloat(cmp.Or(m[2], "0"), 64)
+		value, errValue := strconv.ParseFloat(m[3], 64)
+		if err := cmp.Or(errUpper, errValue); err != nil {
+			return all, fmt.Errorf("cannot parse its metrics: %w", err)
+		}
+		switch m[1] {
+		case "count":
+			all.count += value
+		case "sum":
+			all.seconds += value
+		default:
+			if all.buckets = append(all.buckets, bucket{upper, value}); upper <= slowWrite.Seconds() {
+				all.fast = value
 			}
 		}
 	}

@@ -3,9 +3,7 @@ package metrics
 import (
 	"maps"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,16 +11,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	dto "github.com/prometheus/client_model/go"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/counts"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/stall"
 )
-
-// seconds are the latency buckets, ranging from memory to a failing disk. The timeline stores
-// counts by these buckets, so they must not change.
-var seconds = []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 
 // Metrics holds the metrics of one node.
 type Metrics struct {
@@ -30,18 +24,11 @@ type Metrics struct {
 
 	stages   stages
 	commands prometheus.Counter
-	writes   *writeCounts // a pointer keeps Metrics comparable
 
 	logCalls  *prometheus.HistogramVec
 	logErrors *prometheus.CounterVec
 
 	requests requests
-}
-
-// writeCounts counts the clients' committed writes.
-type writeCounts struct {
-	total   atomic.Uint64
-	entries []atomic.Uint64 // by latency bucket
 }
 
 // stages are the phases of committing a log entry.
@@ -56,10 +43,10 @@ func stagesOf(all *prometheus.HistogramVec) stages {
 
 // New returns metrics that so far cover only the process.
 func New() *Metrics {
-	m := &Metrics{registry: prometheus.NewRegistry(), writes: &writeCounts{entries: make([]atomic.Uint64, len(seconds)+1)}}
+	m := &Metrics{registry: prometheus.NewRegistry()}
 	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	commits := prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "keyval_commit_seconds", Buckets: seconds,
+		Name: "keyval_commit_seconds", Buckets: counts.Buckets[:],
 		Help: "Latency of log entries proposed on this node, by stage: gathered until handed to Raft, replicated until a quorum had it on disk, applied until it was in the state; total is all three. Replicated consists of followers, until enough of them had it, and disk, the extra time for this node's own disk.",
 	}, []string{"stage"})
 	m.stages = stagesOf(commits)
@@ -67,7 +54,7 @@ func New() *Metrics {
 		Name: "keyval_commands_total", Help: "Writes and other commands proposed on this node and applied. Commands in one log entry share its latency.",
 	})
 	m.logCalls = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "keyval_log_store_seconds", Buckets: seconds, Help: "Latency of log store calls, by store and kind of call. An append includes a disk sync.",
+		Name: "keyval_log_store_seconds", Buckets: counts.Buckets[:], Help: "Latency of log store calls, by store and kind of call. An append includes a disk sync.",
 	}, []string{"store", "call"})
 	m.logErrors = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "keyval_log_store_errors_total", Help: "Failed log store calls, by store and kind of call. A failed write stops the node.",
@@ -85,23 +72,8 @@ func (m *Metrics) Commit(c node.Commit) {
 	s.disk.Observe(c.Disk.Seconds())
 	s.replicated.Observe(c.Replicated.Seconds())
 	s.applied.Observe(c.Applied.Seconds())
-	total := (c.Gathered + c.Replicated + c.Applied).Seconds()
-	s.total.Observe(total)
+	s.total.Observe((c.Gathered + c.Replicated + c.Applied).Seconds())
 	m.commands.Add(float64(c.Commands))
-	if c.Writes > 0 {
-		bucket, _ := slices.BinarySearch(seconds, total)
-		m.writes.entries[bucket].Add(1)
-		m.writes.total.Add(uint64(c.Writes))
-	}
-}
-
-// Commits returns the number of writes that this node has committed, and of their log entries in
-// each latency bucket. The last bucket has no upper bound. The node's own commands do not count.
-func (m *Metrics) Commits() (writes uint64, entries []uint64) {
-	for i := range m.writes.entries {
-		entries = append(entries, m.writes.entries[i].Load())
-	}
-	return m.writes.total.Load(), entries
 }
 
 // LogCalls returns a function that records calls to the named log store.
@@ -170,7 +142,7 @@ func (r *requests) register(to *prometheus.Registry) {
 		Name: "keyval_http_requests_total", Help: "HTTP requests, by route and status. Status 0 means that the request was aborted.",
 	}, []string{"route", "status"})
 	r.took = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "keyval_http_request_seconds", Buckets: seconds, Help: "Latency of HTTP requests, by route. Watches and streams last as long as their clients keep them open.",
+		Name: "keyval_http_request_seconds", Buckets: counts.Buckets[:], Help: "Latency of HTTP requests, by route. Watches and streams last as long as their clients keep them open.",
 	}, []string{"route"})
 	to.MustRegister(r.total, r.took)
 	r.known.Store(&map[routeStatus]series{})
@@ -184,26 +156,6 @@ func (m *Metrics) Request(route string, status int, took time.Duration) {
 	}
 	s.total.Inc()
 	s.took.Observe(took.Seconds())
-}
-
-// dataRoutes are the prefixes of the routes and etcd methods that read or write data.
-var dataRoutes = []string{"/key", "/txn", "/history", "/diff", "/revert", "/leases", "/sessions", "/etcdserverpb.KV/", "/etcdserverpb.Lease/"}
-
-// DataRequests returns the number of finished requests that read or write data, and how many of
-// them failed with a status of 500 or above.
-func (m *Metrics) DataRequests() (total, failed uint64) {
-	for key, s := range *m.requests.known.Load() {
-		var value dto.Metric
-		if !slices.ContainsFunc(dataRoutes, func(p string) bool { return strings.HasPrefix(key.route, p) }) || s.total.Write(&value) != nil {
-			continue
-		}
-		n := uint64(value.GetCounter().GetValue())
-		total += n
-		if key.status >= http.StatusInternalServerError {
-			failed += n
-		}
-	}
-	return total, failed
 }
 
 // LongLivedRequest counts a long-lived request, whose duration is up to the client and is not a

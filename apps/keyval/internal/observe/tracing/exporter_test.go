@@ -14,6 +14,7 @@ import (
 
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
 
@@ -29,12 +30,12 @@ func TestFailingCollectorIsLoggedOnce(t *testing.T) {
 		w.WriteHeader(int(status.Load()))
 	}))
 	defer to.Close()
-	endpoint, err := ParseEndpoint(to.URL)
+	endpoint, err := traceconfig.ParseEndpoint(to.URL)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	tracer, _, err := New(Config{Endpoint: endpoint}, Source{ID: "node0"}, slog.New(slog.NewTextHandler(&log, nil)))
+	tracer, _, err := New(traceconfig.Config{Endpoint: endpoint}, Source{ID: "node0"}, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +101,7 @@ func TestMalformedHeadersAreRefused(t *testing.T) {
 func TestLibraryErrorsGoToLogger(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=secret,")
 	var log bytes.Buffer
-	tracer, _, err := New(Config{Endpoint: "http://127.0.0.1:4318/v1/traces"}, Source{}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	tracer, _, err := New(traceconfig.Config{Endpoint: "http://127.0.0.1:4318/v1/traces"}, Source{}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,8 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
 )
 
 // Source identifies the traced node.
@@ -31,12 +33,11 @@ type Tracer struct {
 }
 
 // New returns a tracer and the endpoint that it sends to. Close it after the node is closed.
-func New(c Config, s Source, log *slog.Logger) (t *Tracer, endpoint string, err error) {
-	if c, err = c.complete(os.Getenv); err != nil {
+func New(c traceconfig.Config, s Source, log *slog.Logger) (t *Tracer, endpoint string, err error) {
+	if c, err = c.Complete(os.Getenv); err != nil {
 		return nil, "", err
 	}
 	ctx := context.Background()
-	otel.SetLogger(logr.FromSlogHandler(log.Handler()).V(4)) // only errors, which would be plain text
 	sender, err := newSender(ctx, c.Endpoint)
 	if err != nil {
 		return nil, "", err
@@ -76,3 +77,6 @@ func (t *Tracer) Close() error {
 	_ = t.provider.Shutdown(ctx) // lost spans must not fail the shutdown
 	return nil
 }
+
+// SetLogger sends the errors of OpenTelemetry in the whole process to log. They would be plain text.
+func SetLogger(log *slog.Logger) { otel.SetLogger(logr.FromSlogHandler(log.Handler()).V(4)) }

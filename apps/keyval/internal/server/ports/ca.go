@@ -340,8 +340,18 @@ func (c *clusterCA) mayServe(r *http.Request) bool {
 	if _, isNode := c.peerNode(r); isNode || slices.Contains([]string{"/healthz", reply.LivePath, "/readyz"}, r.URL.Path) {
 		return true
 	}
-	// Without a quorum it never catches up, but operators need its status. Its log has the rules.
-	return c.node.LoadAccess(r.Context()) == nil && c.admitsClients()
+	return c.loadsAccess(r.Context())
+}
+
+// loadsAccess is admitsClients after a look at the log, which has the rules. Without a quorum the node never
+// catches up, but operators need its status.
+func (c *clusterCA) loadsAccess(ctx context.Context) bool {
+	return c.node.LoadAccess(ctx) == nil && c.admitsClients()
+}
+
+// KnowsAccess reports whether the node can tell if authentication is required. The node must be open.
+func (s *Security) KnowsAccess(ctx context.Context) bool {
+	return !s.ca.inUse() || s.ca.admitsClients() || s.ca.loadsAccess(ctx)
 }
 
 // withholdsReasons reports whether r asks why the node is not ready, before the node can tell users

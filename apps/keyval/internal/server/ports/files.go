@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"strings"
 
-	"google.golang.org/grpc/codes"
-
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
@@ -225,7 +223,7 @@ func requireClientCert(next http.Handler) http.Handler {
 			reply.JSON(w, status, api.Readiness{Ready: status == http.StatusOK, Checks: []api.Check{}})
 		case strings.HasPrefix(r.Header.Get("Content-Type"), "application/grpc"):
 			w.Header().Set("Connection", "close")
-			reply.Status(w, codes.PermissionDenied, "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
+			reply.Status(w, reply.PermissionDenied, "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
 		default:
 			w.Header().Set("Connection", "close") // the next connection may have a certificate
 			reply.Problem(w, reply.NewProblem(http.StatusForbidden, reply.CodeCertificateRequired,

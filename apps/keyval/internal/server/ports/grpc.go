@@ -1,35 +1,26 @@
 package ports
 
-import (
-	"crypto/tls"
+import "crypto/tls"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
-)
+// The calls on a TLS connection that carries only gRPC bypass the middleware. These checks must refuse every
+// client that requireClientCert or a mode's serve would.
 
-// grpcRoutes returns the checks for a TLS connection that carries only gRPC. Its calls bypass the
-// middleware, so these must refuse every client that requireClientCert or a mode's serve would.
-func (s *Security) grpcRoutes() etcdapi.HTTP2Routes {
-	r := etcdapi.HTTP2Routes{Server: s.grpcServer, PerRequest: s.checksEachRequest}
-	if s.cfg.Files.namesUsers() {
-		r.CertificateUser = s.base.https().User
-	}
-	return r
+// AdmitsConn reports whether the node serves a client, now and for the rest of its connection. The node must be
+// open.
+func (s *Security) AdmitsConn(c *tls.ConnectionState) bool {
+	return (!s.cfg.Files.verifiesClients() || isVerified(c)) && (!s.ca.inUse() || s.ca.admitsClients())
 }
 
-// grpcServer returns nil unless the node serves this client, now and for the rest of its connection.
-func (s *Security) grpcServer(c *tls.ConnectionState) *etcdapi.Server {
-	server := s.grpc.Load()
-	switch {
-	case server == nil,
-		s.cfg.Files.verifiesClients() && !isVerified(c),
-		s.ca.inUse() && !s.ca.admitsClients():
+// ConnUser returns the function that finds the user in a client's certificate, or nil if they name none.
+func (s *Security) ConnUser() func(*tls.ConnectionState) (name string, ok bool) {
+	if !s.cfg.Files.namesUsers() {
 		return nil
 	}
-	return server
+	return s.base.https().User
 }
 
-// checksEachRequest reports whether a client has a certificate that the cluster can withdraw.
-func (s *Security) checksEachRequest(c *tls.ConnectionState) bool {
+// ChecksEachRequest reports whether a client has a certificate that the cluster can withdraw.
+func (s *Security) ChecksEachRequest(c *tls.ConnectionState) bool {
 	if len(c.PeerCertificates) == 0 {
 		return false
 	}

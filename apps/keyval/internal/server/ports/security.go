@@ -6,12 +6,10 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/audit"
@@ -58,8 +56,7 @@ type API struct {
 	Starting    http.HandlerFunc // answers a request that the node cannot serve yet
 	Credentials *credentials.Checker
 	ReadBarrier func(context.Context, node.ReadOptions) (age time.Duration, err error)
-	Reconnect   func()          // replaces the stream to the leader
-	GRPC        *etcdapi.Server // takes the connections that carry only gRPC; may be nil
+	Reconnect   func() // replaces the stream to the leader
 }
 
 // member is the node whose ports are secured.
@@ -87,7 +84,6 @@ type Security struct {
 	ca       *clusterCA
 	steps    *steps
 	peerPort *peerPort
-	grpc     atomic.Pointer[etcdapi.Server] // nil until Protect
 }
 
 func (s *Security) mode() mode {
@@ -159,7 +155,6 @@ func (s *Security) ConfigureServer(web *http.Server, l, unencrypted net.Listener
 		web.Handler = requireClientCert(web.Handler)
 	}
 	web.ErrorLog = slog.NewLogLogger(&handshakeLog{Handler: s.log.Handler()}, slog.LevelWarn)
-	etcdapi.RouteHTTP2(web, s.grpcRoutes())
 	s.steps.listener = newModeListener(l, s.id.ID, func() port { return s.mode().httpPort() })
 	return append(all, s.steps.listener, s.steps.listener.sorted)
 }
@@ -253,7 +248,6 @@ func (s *Security) ConfigureAPI(o *httpapi.Options) {
 // Protect returns next behind the checks of the current mode.
 func (s *Security) Protect(next http.Handler, api API) http.Handler {
 	s.ca.api = api
-	s.grpc.Store(api.GRPC)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.mode().serve(w, r, next) })
 }
 

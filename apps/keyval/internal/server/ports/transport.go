@@ -2,12 +2,11 @@ package ports
 
 import (
 	"fmt"
-	"reflect"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/tlsprobe"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/rafttransport"
 )
@@ -59,12 +58,7 @@ func (s *Security) CheckTransport(open rafttransport.Opener, c rafttransport.Con
 
 // IsBuiltin reports whether open is one of keyval's transports, whose tests run the same checks.
 func IsBuiltin(open rafttransport.Opener) bool {
-	for _, builtin := range plugs.Builtin().Transports {
-		if reflect.ValueOf(open).Pointer() == reflect.ValueOf(builtin).Pointer() {
-			return true
-		}
-	}
-	return false
+	return backend.TransportName(open) != ""
 }
 
 // transportName returns the transport name that the node advertises at a step. TCP with certificates

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/node"
@@ -27,7 +27,7 @@ import (
 type Request struct {
 	Dir    *datadir.Dir // locked
 	Record Record
-	Plugs  plugs.Table
+	Plugs  backend.Table
 
 	Join  []string     // HTTP addresses to ask in place of the recorded ones
 	Token pinned.Token // a join token; the zero value means none

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"os"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
-	"github.com/forkbikash/keyval/apps/keyval/plugs"
 )
 
 // A Record says how a node reaches its cluster.
@@ -28,12 +28,12 @@ type Record struct {
 
 // A Link holds the settings with which a node calls others. The zero value is plain HTTP.
 type Link struct {
-	Files     ports.Files  `json:"files,omitzero"`
-	Transport plugs.Choice `json:"transport"`
-	PeerPort  bool         `json:"peer_port,omitempty"`
-	RaftBind  string       `json:"raft_bind"`
-	RaftAddr  string       `json:"raft_addr"`
-	HTTPAddr  string       `json:"http_addr"`
+	Files     ports.Files    `json:"files,omitzero"`
+	Transport backend.Choice `json:"transport"`
+	PeerPort  bool           `json:"peer_port,omitempty"`
+	RaftBind  string         `json:"raft_bind"`
+	RaftAddr  string         `json:"raft_addr"`
+	HTTPAddr  string         `json:"http_addr"`
 }
 
 // ReadRecord returns the record in a data directory. It is empty if it is damaged or missing, as after an

@@ -1,10 +1,13 @@
-package plugs
+// Package backend is the table of a program's log stores and transports. It links none of them.
+package backend
 
 import (
 	"errors"
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -68,4 +71,52 @@ func (t Table) TrySettings(logStore Choice) error {
 		return err
 	}
 	return nil
+}
+
+const module = "github.com/forkbikash/keyval/"
+
+// The names of keyval's own backends, by the name of the function that opens them.
+var (
+	ownLogStores = map[string]string{
+		module + "storage/boltstore.Open":   "bolt",
+		module + "storage/memstore.Open":    InMemory,
+		module + "storage/pebblestore.Open": "pebble",
+		module + "storage/walstore.Open":    "wal",
+	}
+	ownTransports = map[string]string{
+		module + "transport/grpctransport.Open": "grpc",
+		module + "transport/tcp.Open":           "tcp",
+		module + "transport/tcp.OpenTLS":        "tls",
+	}
+)
+
+func funcName(f any) string { return runtime.FuncForPC(reflect.ValueOf(f).Pointer()).Name() }
+
+// LogStoreName returns the name of one of keyval's log stores, or "" for any other.
+func LogStoreName(open logstore.Opener) string { return ownLogStores[funcName(open)] }
+
+// TransportName returns the name of one of keyval's transports, or "" for any other.
+func TransportName(open rafttransport.Opener) string { return ownTransports[funcName(open)] }
+
+// IsBuiltin reports whether a log store in t is a built-in one, which keyval's tests check against
+// every rule.
+func (t Table) IsBuiltin(logStore string) bool {
+	return logStore != "" && LogStoreName(t.LogStores[logStore]) == logStore
+}
+
+// DefaultLogStore returns the log store of a new data directory if -log-store names none. It is
+// "wal", or "bolt" on Windows, in a table without "wal", and in a table that overrides only "bolt".
+func (t Table) DefaultLogStore() string { return t.defaultLogStore(runtime.GOOS) }
+
+func (t Table) defaultLogStore(goos string) string {
+	switch {
+	case goos == "windows": // raft-wal syncs directories, which Windows refuses
+		return "bolt"
+	case t.LogStores["wal"] == nil:
+		return "bolt"
+	case t.LogStores["bolt"] != nil && !t.IsBuiltin("bolt") && t.IsBuiltin("wal"):
+		// Programs override "bolt" to replace the default, for example with a store that encrypts.
+		return "bolt"
+	}
+	return "wal"
 }

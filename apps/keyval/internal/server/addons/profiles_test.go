@@ -1,4 +1,4 @@
-package server
+package addons
 
 import (
 	"net/http"
@@ -7,28 +7,33 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 )
 
 func TestProfiles(t *testing.T) {
 	for _, tt := range []struct {
-		cfg    Config
+		cfg    server.Config
 		path   string
 		status int
 		says   string
 	}{
-		{Config{MetricsAddr: "localhost:9000"}, "", 200, "goroutine"},
-		{Config{MetricsAddr: "127.0.0.1:9000"}, "goroutine?debug=2", 200, "TestProfiles"},
-		{Config{MetricsAddr: "[::1]:9000"}, "heap", 200, ""},
-		{Config{MetricsAddr: ":9000"}, "heap", 403, "-pprof"},
-		{Config{MetricsAddr: "10.0.0.1:9000"}, "profile?seconds=1", 403, "-pprof"},
-		{Config{MetricsAddr: "10.0.0.1:9000", Profiles: true}, "heap", 200, ""},
-		{Config{MetricsAddr: "localhost:9000"}, "profile?seconds=61", 400, "at most 60"},
-		{Config{MetricsAddr: "localhost:9000"}, "trace?seconds=NaN", 400, "at most 60"},
-		{Config{MetricsAddr: "localhost:9000"}, "heap?seconds=1e99", 400, "at most 60"},
-		{Config{MetricsAddr: "localhost:9000"}, "nothing", 404, ""},
+		{server.Config{MetricsAddr: "localhost:9000"}, "", 200, "goroutine"},
+		{server.Config{MetricsAddr: "127.0.0.1:9000"}, "goroutine?debug=2", 200, "TestProfiles"},
+		{server.Config{MetricsAddr: "[::1]:9000"}, "heap", 200, ""},
+		{server.Config{MetricsAddr: ":9000"}, "heap", 403, "-pprof"},
+		{server.Config{MetricsAddr: "10.0.0.1:9000"}, "profile?seconds=1", 403, "-pprof"},
+		{server.Config{MetricsAddr: "10.0.0.1:9000", Profiles: true}, "heap", 200, ""},
+		{server.Config{MetricsAddr: "localhost:9000"}, "profile?seconds=61", 400, "at most 60"},
+		{server.Config{MetricsAddr: "localhost:9000"}, "trace?seconds=NaN", 400, "at most 60"},
+		{server.Config{MetricsAddr: "localhost:9000"}, "heap?seconds=1e99", 400, "at most 60"},
+		{server.Config{MetricsAddr: "localhost:9000"}, "nothing", 404, ""},
+		{server.Config{MetricsAddr: "localhost:9000"}, "profile?seconds=0.01", 200, "\x1f\x8b"},
+		{server.Config{MetricsAddr: "localhost:9000"}, "trace?seconds=0.01", 200, "trace"},
+		{server.Config{MetricsAddr: "localhost:9000"}, "heap?seconds=1", 400, "-base"},
 	} {
 		w := httptest.NewRecorder()
-		tt.cfg.profiles().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/debug/pprof/"+tt.path, nil))
+		profiles(tt.cfg).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/debug/pprof/"+tt.path, nil))
 		if w.Code != tt.status || !strings.Contains(w.Body.String(), tt.says) {
 			t.Errorf("%s at %s: got %d, want %d with %q: %.200s", tt.path, tt.cfg.MetricsAddr, w.Code, tt.status, tt.says, w.Body)
 		}
@@ -40,7 +45,7 @@ func TestProfilesRefuseCrossSiteRequests(t *testing.T) {
 		r := httptest.NewRequest(http.MethodGet, "/debug/pprof/heap", nil)
 		r.Header.Set("Sec-Fetch-Site", site)
 		w := httptest.NewRecorder()
-		if (Config{MetricsAddr: "localhost:9000"}).profiles().ServeHTTP(w, r); w.Code != want {
+		if profiles(server.Config{MetricsAddr: "localhost:9000"}).ServeHTTP(w, r); w.Code != want {
 			t.Errorf("%s: got %d, want %d", site, w.Code, want)
 		}
 	}

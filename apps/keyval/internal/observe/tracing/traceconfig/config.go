@@ -1,4 +1,5 @@
-package tracing
+// Package traceconfig holds the settings of package tracing. It does not link OpenTelemetry.
+package traceconfig
 
 import (
 	"cmp"
@@ -22,8 +23,8 @@ const tracesPath = "/v1/traces"
 // local is the default URL of a collector on this machine.
 const local = "http://localhost:4318"
 
-// complete fills in the unset fields of c from the standard environment variables.
-func (c Config) complete(getenv func(string) string) (Config, error) {
+// Complete fills in the unset fields of c from the standard environment variables.
+func (c Config) Complete(getenv func(string) string) (Config, error) {
 	if c.Endpoint == "" {
 		endpoint, err := endpointFromEnv(getenv)
 		if err != nil {

@@ -1,4 +1,4 @@
-package tracing
+package traceconfig
 
 import (
 	"strings"
@@ -61,7 +61,7 @@ func TestStandardVariables(t *testing.T) {
 		{name: "no ratio", env: "OTEL_TRACES_SAMPLER_ARG=NaN", err: "from 0 to 1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got, err := c.given.complete(environment(c.env))
+			got, err := c.given.Complete(environment(c.env))
 			if c.err != "" {
 				if err == nil || !strings.Contains(err.Error(), c.err) {
 					t.Errorf("got %v, want an error with %q", err, c.err)

@@ -1,0 +1,33 @@
+package address
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strconv"
+)
+
+// Reserve chooses a free TCP port on host. Until the result is closed, the system gives that port to no one
+// else, but a listener can ask for it any number of times.
+func Reserve(ctx context.Context, host string) (port string, _ io.Closer, _ error) {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(host, "0"))
+	if err != nil {
+		return "", nil, err
+	}
+	defer l.Close() //nolint:errcheck // it only chooses the port
+	// The accepted end of a connection keeps the port in use.
+	dialed, err := new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+	if err != nil {
+		return "", nil, err
+	}
+	accepted, err := l.Accept()
+	if err != nil {
+		return "", nil, errors.Join(err, dialed.Close())
+	}
+	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port), reservation{dialed, accepted}, nil
+}
+
+type reservation struct{ dialed, accepted net.Conn }
+
+func (r reservation) Close() error { return errors.Join(r.dialed.Close(), r.accepted.Close()) }

@@ -1,0 +1,81 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
+	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/storage/stall"
+)
+
+// An Addon is the part of a node that needs large libraries: etcd's API and data, metrics, profiles and
+// traces. Package addons has the program's, and an embedded node has none. The node calls the methods in this
+// order.
+type Addon interface {
+	// OpenEtcd reads the files of an etcd member.
+	OpenEtcd(ctx context.Context, database string, logs []string) (*etcddata.Dir, error)
+	// LogCalls returns the observer of the named log store.
+	LogCalls(store string) func(stall.Call, time.Duration, error)
+	// ConfigureServer is called when web is otherwise configured, and before it serves.
+	ConfigureServer(web *http.Server, security *ports.Security)
+	// ConfigureNode is called just before the node opens.
+	ConfigureNode(c *node.Config)
+	// ConfigureAPI is called just before the HTTP API is created.
+	ConfigureAPI(ctx context.Context, p Parts, o *httpapi.Options) error
+	// Handler returns the handler that serves h, and the addon's own paths.
+	Handler(h *httpapi.Handler) http.Handler
+	// Drain ends the addon's requests during a graceful shutdown.
+	Drain(ctx context.Context)
+}
+
+// Parts are what an [Addon] needs of an open node.
+type Parts struct {
+	Node     *node.Node
+	Security *ports.Security
+	Space    *space.Monitor
+	Logs     logqueue.Writer
+
+	Unready       func(context.Context) string // why GET /readyz fails, or ""
+	Votes         func() bool
+	LacksCopies   func() bool  // see [server.lacksCopies]
+	CheckLogStore func() error // fails while a call to the log store hangs
+}
+
+// StartingText is the reason why a node is not ready before it serves its API.
+const StartingText = "the node is starting"
+
+func (s *server) openAddon() {
+	if s.addon = (noAddon{}); s.cfg.Addon != nil {
+		s.addon = s.cfg.Addon(s.cfg, s.log, s.onClose)
+	}
+}
+
+func (s *server) parts() Parts {
+	return Parts{
+		Node: s.node, Security: s.security, Space: s.space, Logs: s.logs,
+		Unready: s.unready, Votes: s.votes, LacksCopies: s.lacksCopies, CheckLogStore: s.checkLogStore,
+	}
+}
+
+type noAddon struct{}
+
+func (noAddon) OpenEtcd(context.Context, string, []string) (*etcddata.Dir, error) {
+	return nil, errors.New("only the keyval program reads it")
+}
+
+func (noAddon) LogCalls(string) func(stall.Call, time.Duration, error) {
+	return func(stall.Call, time.Duration, error) {}
+}
+
+func (noAddon) ConfigureServer(*http.Server, *ports.Security)               {}
+func (noAddon) ConfigureNode(*node.Config)                                  {}
+func (noAddon) ConfigureAPI(context.Context, Parts, *httpapi.Options) error { return nil }
+func (noAddon) Handler(h *httpapi.Handler) http.Handler                     { return h }
+func (noAddon) Drain(context.Context)                                       {}

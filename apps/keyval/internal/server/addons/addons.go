@@ -1,0 +1,149 @@
+// Package addons is the [server.Addon] of the keyval program: etcd's API and data, metrics, profiles and
+// traces.
+package addons
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdmetrics"
+	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/metrics"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
+	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/storage/stall"
+)
+
+type addon struct {
+	server.Parts // set by ConfigureAPI
+
+	cfg     server.Config
+	log     *slog.Logger
+	onClose func(func() error)
+
+	metrics     *metrics.Metrics
+	etcdMetrics *etcdmetrics.Metrics // nil for none
+	traces      *tracing.Tracer      // nil for none
+
+	options httpapi.Options                 // as the HTTP API has them
+	api     atomic.Pointer[httpapi.Handler] // nil until Handler
+	etcd    atomic.Pointer[etcdapi.Server]  // likewise
+}
+
+// New implements [server.Config.Addon].
+func New(c server.Config, log *slog.Logger, onClose func(func() error)) server.Addon {
+	a := &addon{cfg: c, log: log, onClose: onClose, metrics: metrics.New()}
+	if c.EtcdMetrics {
+		a.etcdMetrics = etcdmetrics.New(c.ExtensiveMetrics)
+	}
+	return a
+}
+
+func (*addon) OpenEtcd(ctx context.Context, database string, logs []string) (*etcddata.Dir, error) {
+	d, err := etcdsource.OpenDir(ctx, database, logs)
+	if err != nil {
+		return nil, err
+	}
+	return d.Data(), nil
+}
+
+func (a *addon) LogCalls(store string) func(stall.Call, time.Duration, error) {
+	count := a.metrics.LogCalls(store)
+	return func(c stall.Call, took time.Duration, err error) {
+		if count(c, took, err); c == stall.Append {
+			a.etcdMetrics.Synced(took)
+		}
+	}
+}
+
+func (a *addon) ConfigureServer(web *http.Server, security *ports.Security) {
+	etcdapi.Keepalive(a.cfg.Keepalive).Configure(web.HTTP2)
+	etcdapi.RouteHTTP2(web, etcdapi.HTTP2Routes{
+		PerRequest: security.ChecksEachRequest, CertificateUser: security.ConnUser(),
+		Server: func(c *tls.ConnectionState) *etcdapi.Server {
+			if etcd := a.etcd.Load(); etcd != nil && security.AdmitsConn(c) {
+				return etcd
+			}
+			return nil
+		},
+	})
+}
+
+func (a *addon) ConfigureNode(c *node.Config) {
+	count := c.OnCommit
+	c.OnCommit = func(commit node.Commit) {
+		count(commit)
+		a.metrics.Commit(commit)
+		a.etcdMetrics.Commit(commit)
+	}
+	c.OnRoundTrip = a.etcdMetrics.RoundTrip
+	if a.cfg.Trace.On {
+		a.openTraces(c)
+	}
+}
+
+// openTraces starts tracing. If that fails, the node runs without it.
+func (a *addon) openTraces(c *node.Config) {
+	source := tracing.Source{ID: c.ID, Version: a.cfg.Version, LogStore: c.LogStoreName, Transport: a.cfg.Transport.Name}
+	t, endpoint, err := tracing.New(a.cfg.Trace, source, a.log)
+	if err != nil {
+		a.log.Error("cannot start tracing", "error", err)
+		return
+	}
+	a.log.Info("sending traces", "url", endpoint)
+	a.traces, c.OnProposal, c.OnStored = t, t.Proposal, t.Stored
+	a.onClose(t.Close)
+}
+
+func (a *addon) ConfigureAPI(ctx context.Context, p server.Parts, o *httpapi.Options) error {
+	a.Parts = p
+	count, record := o.Observe, o.OnLostWrite
+	o.Observe = func(route string, status int, took time.Duration) {
+		count(route, status, took)
+		a.metrics.Request(route, status, took)
+	}
+	o.OnLostWrite = func(code string, refused bool) {
+		record(code, refused)
+		a.etcdMetrics.LostWrite(code)
+	}
+	if a.traces != nil {
+		o.Trace = a.traces.Requests()
+	}
+	o.Metrics = a.metrics.Handler(a.metricsSource(o))
+	a.options = *o
+	return a.serveMetrics(ctx, o.Metrics)
+}
+
+func (a *addon) Handler(h *httpapi.Handler) http.Handler {
+	c := etcdapi.Config{
+		Node: a.Node, HTTP: h, Progress: a.cfg.WatchProgress, CheckDisk: a.CheckLogStore, Keepalive: a.cfg.Keepalive,
+		Observe: a.observeEtcdCall, OnLostWrite: a.options.OnLostWrite, HoldWrites: a.LacksCopies, Logger: a.log,
+		CertificateLogins: a.cfg.HTTPS.Clients != "" && !a.cfg.HTTPS.IgnoreNames,
+	}
+	if a.etcdMetrics != nil {
+		c.Meter = a.etcdMetrics
+	}
+	etcd := etcdapi.New(c)
+	a.api.Store(h)
+	a.etcd.Store(etcd)
+	return etcd.Handler(h)
+}
+
+func (a *addon) observeEtcdCall(method string, status int, took time.Duration) {
+	if etcdapi.IsLongLived(method) {
+		a.metrics.LongLivedRequest(method, status)
+		return
+	}
+	a.options.Observe(method, status, took)
+}
+
+func (a *addon) Drain(ctx context.Context) { a.etcd.Load().Drain(ctx) }

@@ -1,0 +1,145 @@
+package server
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
+	"github.com/forkbikash/keyval/core/httpapi"
+)
+
+// A Local connects a node to the program that embeds it. Its connections are in memory, and need neither TLS
+// nor a password, since that program can read the data directory. It outlasts the node's own restarts.
+type Local struct {
+	// Opened is closed once the node has its ports and its data, Served once it serves, and Stopped when
+	// [Serve] returns.
+	Opened, Served, Stopped chan struct{}
+
+	user        string
+	conns       chan net.Conn
+	current     atomic.Pointer[server]
+	open, serve sync.Once
+}
+
+// NewLocal returns a Local whose requests are those of the named user.
+func NewLocal(user string) *Local {
+	return &Local{Opened: make(chan struct{}), Served: make(chan struct{}), Stopped: make(chan struct{}), user: user, conns: make(chan net.Conn)}
+}
+
+// stoppedError is a [net.ErrClosed], at which the client gives up.
+type stoppedError struct{}
+
+func (stoppedError) Error() string { return "the embedded node has stopped" }
+func (stoppedError) Unwrap() error { return net.ErrClosed }
+
+// Dial connects to the node's HTTP API.
+func (l *Local) Dial(ctx context.Context) (net.Conn, error) {
+	own, nodes := net.Pipe()
+	select {
+	case l.conns <- localConn{nodes}:
+		return own, nil
+	case <-l.Stopped:
+		return nil, &net.OpError{Op: "dial", Net: "pipe", Err: stoppedError{}}
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// Unready returns why GET /readyz fails, or "" if the node is ready. Call it after Opened.
+func (l *Local) Unready() string {
+	s := l.current.Load()
+	if why := s.whyForming(); why != "" {
+		return why
+	}
+	return s.failedChecks()
+}
+
+// whyForming returns what the node's start is waiting for, or "". It includes the other nodes that form a new
+// cluster: until they vote, the loss of one node can be that of the quorum.
+func (s *server) whyForming() string {
+	select {
+	case <-s.served:
+	default:
+		return s.gate.reason()
+	}
+	if s.id.stateful || s.hasAllExpected() {
+		return ""
+	}
+	return notFormed
+}
+
+func (l *Local) opened(s *server) {
+	if l != nil {
+		l.current.Store(s)
+		l.open.Do(func() { close(l.Opened) })
+	}
+}
+
+func (l *Local) served() {
+	if l != nil {
+		l.serve.Do(func() { close(l.Served) })
+	}
+}
+
+func (l *Local) stop() {
+	if l != nil {
+		close(l.Stopped)
+	}
+}
+
+// serveLocal makes web pass local requests straight to the API, and returns their listener.
+func (s *server) serveLocal(web *http.Server) net.Listener {
+	type localKey struct{}
+	connContext, remote := web.ConnContext, web.Handler
+	web.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if _, ok := c.(localConn); ok {
+			ctx = context.WithValue(httpapi.WithUser(ctx, s.cfg.Local.user), localKey{}, true)
+		}
+		return connContext(ctx, c)
+	}
+	web.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Context().Value(localKey{}) == nil {
+			remote.ServeHTTP(w, r)
+		} else if h := s.api.Load(); h == nil || !s.security.KnowsAccess(r.Context()) {
+			s.gate.refuse(w, r)
+		} else if why := s.whyForming(); why != "" && !s.id.stateful {
+			reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, why))
+		} else {
+			h.ServeHTTP(w, r)
+		}
+	})
+	closed := make(chan struct{})
+	return &localListener{s.cfg.Local.conns, closed, sync.OnceFunc(func() { close(closed) })}
+}
+
+var loopback = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
+
+type localConn struct{ net.Conn }
+
+func (localConn) LocalAddr() net.Addr  { return loopback }
+func (localConn) RemoteAddr() net.Addr { return loopback }
+
+type localListener struct {
+	conns  <-chan net.Conn
+	closed <-chan struct{}
+	close  func()
+}
+
+func (l *localListener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (l *localListener) Close() error {
+	l.close()
+	return nil
+}
+
+func (*localListener) Addr() net.Addr { return loopback }
