@@ -91,7 +91,7 @@ compare_commands() {
 
 # Writes a workspace with today's modules and the release's examples.
 write_workspace() {
-	sed "s| \./| $PWD/|; s|^	\./examples/|	$old/examples/|; s|^	\./|	$PWD/|" go.work >"$work/go.work"
+	sed "/examples\/embedded/d; s| \./| $PWD/|; s|^	\./examples/|	$old/examples/|; s|^	\./|	$PWD/|" go.work >"$work/go.work"
 	[ ! -f go.work.sum ] || cp go.work.sum "$work"
 	sed -n "s|^	\($root/[^ ]*\) \(v[^ ]*\) => \./|\1@\2 |p" "$old/go.work" | while read -r pin dir; do
 		[ ! -d "$dir" ] || "$go" work edit -replace "$pin=$PWD/$dir" "$work/go.work"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/embedded"
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/client"
 )
@@ -58,18 +60,16 @@ func start(t *testing.T, task func(context.Context)) (stop func()) {
 // startNode runs an in-memory node at addr.
 func startNode(t *testing.T, addr string) (stop func()) {
 	t.Helper()
-	flags := []string{"-inmem", "-haddr=" + addr, "-raddr=" + freeAddr(t), "-log-level=error"}
-	serving := make(chan error, 2)
-	stop = start(t, func(ctx context.Context) {
-		serving <- withNode(ctx, flags, func(ctx context.Context) error {
-			serving <- nil
-			<-ctx.Done()
-			return nil
-		})
-	})
-	if err := receive(t, serving); err != nil {
+	n, err := embedded.Start(t.Context(), embedded.Config{InMemory: true, HTTPAddr: addr, RaftAddr: "localhost:0", Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
 		t.Fatal(err)
 	}
+	stop = func() {
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+	}
+	t.Cleanup(stop)
 	return stop
 }
 

@@ -1,0 +1,180 @@
+// Package embedded runs a keyval node inside a Go program.
+//
+// It is the same node as the keyval program's. That program's commands work on it, and can take its data
+// directory over. It serves the HTTP API and the web page, but neither etcd's API nor metrics.
+//
+// The node reads no environment variable and changes no setting of the process, so a process can run several.
+// If its disk fails, the node stops, and the program goes on: see [Node.Done].
+//
+// For tests, use package keyvaltest.
+package embedded
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/client"
+)
+
+// Errors for [errors.Is]. Those of the system, such as syscall.EADDRINUSE, are wrapped too.
+var (
+	ErrConfig   = errors.New("invalid configuration")
+	ErrDirInUse = datadir.ErrInUse // another node has the data directory
+	ErrRemoved  = errors.New("the node was removed from its cluster")
+	ErrClosed   = errors.New("the node was closed")
+)
+
+// A Node is a running node. Its methods are safe for concurrent use.
+type Node struct {
+	addr   string
+	local  *server.Local
+	client *client.Client
+	stop   context.CancelFunc
+
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// Start starts a node, which runs until it is closed. ctx limits only the start. After an error, nothing runs.
+//
+// A node that is alone serves when Start returns. One that needs others has only opened its ports and its
+// data by then, so that the others can start next. Its client's calls wait for the cluster, as does [Node.Ready].
+func Start(ctx context.Context, c Config) (*Node, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, describe(err)
+	}
+	reserved, err := c.reservePorts(ctx)
+	release := func() {
+		for _, r := range reserved {
+			_ = r.Close() // it carries no data
+		}
+	}
+	var n *Node
+	var alone bool
+	if err == nil {
+		n, alone, err = run(c, len(reserved) > 0, release)
+	}
+	if err != nil {
+		release()
+		return nil, describe(err)
+	}
+	started := n.local.Opened
+	if alone {
+		started = n.local.Served
+	}
+	select {
+	case <-started:
+		return n, nil
+	case <-n.done:
+		return nil, n.err
+	case <-ctx.Done():
+		return nil, errors.Join(describe(ctx.Err()), n.Close())
+	}
+}
+
+// run starts the node's goroutine, which calls stopped when it ends. It reports whether the node needs no other.
+func run(c Config, newPorts bool, stopped func()) (_ *Node, alone bool, _ error) {
+	cfg, table, err := c.forServer()
+	if err != nil {
+		return nil, false, cmdline.Usagef("%w", err)
+	}
+	if err := cfg.CheckDir(); err != nil {
+		return nil, false, err
+	}
+	cfg.NewPorts, alone = newPorts, cfg.IsAlone()
+	n := &Node{addr: cmp.Or(cfg.HTTPAdvertise, cfg.HTTPAddr), local: cfg.Local, done: make(chan struct{})}
+	transport := &http.Transport{DialContext: n.dial, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
+	if n.client, err = client.New([]string{"http://" + n.addr}, client.Options{Transport: transport}); err != nil {
+		return nil, false, err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	n.stop = stop
+	go func() {
+		err := server.Serve(ctx, cfg, table, io.Discard, io.Discard)
+		if err == nil {
+			if err = ErrRemoved; ctx.Err() != nil {
+				err = ErrClosed
+			}
+		}
+		n.err = describe(err)
+		stop()
+		stopped()
+		n.client.Close()
+		close(n.done)
+	}()
+	return n, alone, nil
+}
+
+// dial connects to this node in memory. A client calls another only to ask for its status.
+func (n *Node) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if addr == n.addr {
+		return n.local.Dial(ctx)
+	}
+	return new(net.Dialer).DialContext(ctx, network, addr)
+}
+
+func describe(err error) error {
+	if exit, ok := errors.AsType[cmdline.ExitError](err); ok && exit.Code == cmdline.ExitUsage {
+		return fmt.Errorf("keyval: %w: %w", ErrConfig, err)
+	}
+	return fmt.Errorf("keyval: %w", err)
+}
+
+// Client returns a client that calls this node in memory, and reaches the leader through it. It acts as
+// [Config.User] without a password, since the program can read the data directory anyway.
+func (n *Node) Client() *client.Client { return n.client }
+
+// Addr returns the HTTP address of the node, for other clients and for [Config.Join].
+func (n *Node) Addr() string { return n.addr }
+
+// Ready waits until the node is a member, has a leader and has caught up. If ctx ends first, the error says
+// what the node is waiting for.
+func (n *Node) Ready(ctx context.Context) error {
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	for n.Err() == nil {
+		why := n.local.Unready()
+		if why == "" {
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return fmt.Errorf("keyval: %s: %w", why, ctx.Err())
+		}
+	}
+	return n.err
+}
+
+// Done returns a channel that is closed when the node has stopped.
+func (n *Node) Done() <-chan struct{} { return n.done }
+
+// Err returns why the node has stopped, or nil while it runs.
+func (n *Node) Err() error {
+	select {
+	case <-n.done:
+		return n.err
+	default:
+		return nil
+	}
+}
+
+// Close hands over the leadership, finishes the requests in progress, and stops the node. It returns the
+// error of a node that has failed, now or earlier.
+func (n *Node) Close() error {
+	n.stop()
+	<-n.done
+	if errors.Is(n.err, ErrClosed) || errors.Is(n.err, ErrRemoved) {
+		return nil
+	}
+	return n.err
+}
