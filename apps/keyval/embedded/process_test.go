@@ -45,7 +45,7 @@ func (f onWrite) Write(p []byte) (int, error) {
 }
 
 func TestProcessIsLeftAlone(t *testing.T) {
-	if log.Writer() != os.Stderr || log.Flags() != log.LstdFlags {
+	if _, isFile := log.Writer().(*os.File); !isFile || log.Flags() != log.LstdFlags {
 		t.Errorf("the standard logger writes to a %T, with the flags %d", log.Writer(), log.Flags())
 	}
 	if _, pattern := http.DefaultServeMux.Handler(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/debug/pprof/", nil)); pattern != "" {

@@ -15,7 +15,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/addons"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/timerslack"
 )
 
@@ -76,7 +75,7 @@ func (p program) runNode(ctx context.Context, cfg server.Config, logs io.Writer)
 	if err := p.CheckVariables(); err != nil {
 		return err
 	}
-	cfg.Version, cfg.Addon, cfg.Systemd = p.Version, addons.New, server.NotifySocket(p.Getenv("NOTIFY_SOCKET"))
+	cfg.Version, cfg.Systemd = p.Version, server.NotifySocket(p.Getenv("NOTIFY_SOCKET"))
 	p.warn(cfg, logs)
 	stdout, stderr := p.outputs.standard(cfg)
 	if p.Restartable {

@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/transfer"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/users"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/addons"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
 )
@@ -26,7 +27,7 @@ import (
 // Run runs a command line until it finishes or ctx is done, and returns its exit code. args[0] is the
 // program name.
 func Run(ctx context.Context, p cmdline.Process, table plugs.Table, args []string) int {
-	return program{Process: p, plugs: table, serve: server.Serve}.run(ctx, args)
+	return program{Process: p, plugs: table, serve: addons.Serve}.run(ctx, args)
 }
 
 // program is the command line together with its dependencies.

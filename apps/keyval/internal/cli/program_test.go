@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/addons"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
@@ -31,7 +32,7 @@ const testVersion = "(devel)"
 
 func newProgram(table plugs.Table, stdout, stderr io.Writer) program {
 	process := cmdline.Process{Stdin: os.Stdin, Stdout: stdout, Stderr: stderr, Getenv: os.Getenv, Environ: os.Environ, Version: testVersion}
-	return program{Process: process, plugs: table, serve: server.Serve}
+	return program{Process: process, plugs: table, serve: addons.Serve}
 }
 
 func runProgram(ctx context.Context, table plugs.Table, args []string, stdout, stderr io.Writer) int {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/addons"
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
@@ -174,7 +175,7 @@ func serveInMemory(t *testing.T, options ...func(*server.Config)) server.Config 
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- server.Serve(ctx, cfg, plugs.Builtin(), io.Discard, io.Discard) }()
+	go func() { ended <- addons.Serve(ctx, cfg, plugs.Builtin(), io.Discard, io.Discard) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-ended; err != nil {

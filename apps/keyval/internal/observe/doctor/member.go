@@ -249,7 +249,7 @@ func (a appends) quantile(q float64) float64 {
 
 // appendSample matches a line of the histogram of appends in a node's metrics. A node has one log store. A
 // parser of the whole format would link Prometheus into every node.
-var appendSample = regexp.MustCompile(`(?m)^keyval_log_store_seconds_(bucket|sum|count)\{call="append",.*?(?:le="([^"]+)")?\} (\S+)$`)
+var appendSample = regexp.MustCompile(`(?m)^keyval_log_store_seconds_(bucket|sum|count)\{call="append".*?(?:le="([^"]+)")?\} (\S+)$`)
 
 // appendsIn extracts the append statistics from a node's metrics.
 func appendsIn(metrics []byte) (all appends, err error) {

@@ -101,7 +101,9 @@ func TestMalformedHeadersAreRefused(t *testing.T) {
 func TestLibraryErrorsGoToLogger(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_HEADERS", "api-key=secret,")
 	var log bytes.Buffer
-	tracer, _, err := New(traceconfig.Config{Endpoint: "http://127.0.0.1:4318/v1/traces"}, Source{}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	SetLogger(logger)
+	tracer, _, err := New(traceconfig.Config{Endpoint: "http://127.0.0.1:4318/v1/traces"}, Source{}, logger)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,11 +5,13 @@ package addons
 import (
 	"context"
 	"crypto/tls"
+	"io"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdmetrics"
@@ -37,6 +39,12 @@ type addon struct {
 	options httpapi.Options                 // as the HTTP API has them
 	api     atomic.Pointer[httpapi.Handler] // nil until Handler
 	etcd    atomic.Pointer[etcdapi.Server]  // likewise
+}
+
+// Serve is [server.Serve] with the addon.
+func Serve(ctx context.Context, c server.Config, backends backend.Table, stdout, stderr io.Writer) error {
+	c.Addon = New
+	return server.Serve(ctx, c, backends, stdout, stderr)
 }
 
 // New implements [server.Config.Addon].

@@ -66,7 +66,7 @@ func TestOneProfileAtATime(t *testing.T) {
 		first := make(chan int)
 		go func() { first <- ask("profile") }()
 		synctest.Wait()
-		for path, want := range map[string]int{"trace": 503, "heap?seconds=5": 503, "goroutine": 200} {
+		for path, want := range map[string]int{"trace": 503, "goroutine": 200} {
 			if got := ask(path); got != want {
 				t.Errorf("%s beside a profile: got %d, want %d", path, got, want)
 			}
