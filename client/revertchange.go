@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -118,7 +119,7 @@ func (v *changeReverter) readOld(ctx context.Context, r Range) (all []api.Differ
 			present, complete = []ReadOption{Linearizable(), Until(Revision(page.Revision))}, complete && !page.Incomplete
 			for _, d := range page.Items {
 				if found[d.Key] == nil {
-					found[d.Key] = &api.Difference{Key: d.Key, Before: d.After, After: d.After}
+					found[d.Key] = &api.Difference{Key: d.Key, Before: valueAt(d.After, v.revision-1), After: valueAt(d.After, v.revision)}
 				}
 				if at < v.revision {
 					found[d.Key].Before = d.Before
@@ -142,8 +143,9 @@ func (v *changeReverter) readOld(ctx context.Context, r Range) (all []api.Differ
 			return nil, err
 		}
 		for _, c := range page.Changes {
-			if d := found[c.Key]; d != nil && d.After == nil && c.After != nil && c.After.Lease != "" {
-				d.After = c.After
+			if d := found[c.Key]; d != nil && c.After != nil && c.After.Lease != "" {
+				leased := *cmp.Or(d.After, c.After) // only the former has a value
+				leased.Lease, d.After = c.After.Lease, &leased
 			}
 		}
 	}
@@ -153,6 +155,16 @@ func (v *changeReverter) readOld(ctx context.Context, r Range) (all []api.Differ
 		}
 	}
 	return all, nil
+}
+
+// valueAt returns a key at a revision at which it had its present value. A later lease says nothing of then.
+func valueAt(now *api.KeyValue, revision uint64) *api.KeyValue {
+	if now == nil || now.ModRevision <= revision {
+		return now
+	}
+	then := *now
+	then.Lease = ""
+	return &then
 }
 
 func sameValue(a, b *api.KeyValue) bool {

@@ -14,8 +14,10 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -306,6 +308,47 @@ func TestLargeImportIsOneRevision(t *testing.T) {
 		step{"import -prefix p/ -prune" + settingsFile(200, "new"), `200 changed, 0 unchanged\) and deleted 2800, revision 2; .*\n  keyval revert -prefix p/ -change r2`},
 		step{"list -count p/", `^200\n`},
 		step{"revert -prefix p/ -change r2", `3000 written, 0 deleted\), revision 3`})
+}
+
+func TestPruneRefusesAPipeThatWasCutOff(t *testing.T) {
+	node := serveInMemory(t)
+	for text, want := range map[string]string{"key,value\na,1\nb,cu": "middle of a line", "key,value\na,1\n": "1 added", `{"a":2}`: "1 changed"} {
+		args := []string{"keyval", "import", "-prefix", "p/", "-prune", "-endpoints", node.HTTPAddr, "-"}
+		if text[0] != '{' {
+			args = append(args, "-format", "csv")
+		}
+		replay(t, node, "del -prefix p/")
+		if want == "1 changed" {
+			replay(t, node, "put p/a 1")
+		}
+		var out strings.Builder
+		p := cmdline.Process{Stdin: strings.NewReader(text), Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }, Environ: func() []string { return nil }}
+		if Run(t.Context(), p, plugs.Builtin(), args); !strings.Contains(out.String(), want) {
+			t.Errorf("%q: got %q, want %q", text, &out, want)
+		}
+	}
+}
+
+func TestPruneBesideNewSessions(t *testing.T) {
+	node := serveInMemory(t)
+	playAll(t, node, "put p/old 1", "put -ttl 1h p/s/0 1", "put -ttl 1h p/s/deep/0 1", "put -ttl 1h p/t/0 1")
+	var transactions atomic.Int32
+	proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == "/txn" {
+			n := transactions.Add(1)
+			if replay(t, node, fmt.Sprintf("put -ttl 1h p/s/%d 1", n)); n <= 2 { // between and after the folders
+				replay(t, node, "put "+[]string{"p/s0", "p/z"}[n-1]+" 1")
+			}
+		}
+		return false
+	})
+	play(t, node, step{"import -prefix p/ -prune -endpoints " + proxy + ` <<< '{"a":1}'`, "and deleted 3"})
+}
+
+func TestRevertOfAnOldChangeWhoseKeyGotALease(t *testing.T) {
+	node := serveInMemory(t)
+	playAll(t, node, "settings history_revisions=1", `import -prefix t/ <<< '{"a":1,"z":1}'`, "put -ttl 1h t/z 1", "put b 1", "put b 2")
+	play(t, node, step{"revert -change r1 -prefix t/", `nothing was reverted.*"t/z".*\nexit code 3`})
 }
 
 // While the format is held, imports and reverts are ordinary transactions.

@@ -51,6 +51,8 @@ var flagRules = []struct {
 }{
 	{applies: isSwitch, words: "F true", refusal: "use F=true"},
 	{applies: isSwitch, words: "F False", refusal: "use F=false"},
+	{applies: isNodeSwitch, words: "F 0", refusal: "F takes no separate value"},
+	{applies: isNodeSwitch, words: "F Yes", refusal: "F takes no separate value"},
 	{applies: isSwitch, words: "F=false", value: "false"},
 	{applies: isSwitch, words: "F F=false", refusal: "F is given twice"},
 	{applies: takesValue, words: "F G", refusal: "F needs a value"},
@@ -67,6 +69,10 @@ var flagRules = []struct {
 func isSwitch(_ *cmdline.Command, f *cmdline.Setting) bool   { return f.IsBoolFlag() }
 func takesValue(_ *cmdline.Command, f *cmdline.Setting) bool { return !f.IsBoolFlag() }
 func takesList(_ *cmdline.Command, f *cmdline.Setting) bool  { return strings.HasSuffix(f.Arg, ",...") }
+
+func isNodeSwitch(cmd *cmdline.Command, f *cmdline.Setting) bool {
+	return cmd.ResolvesFlags && f.IsBoolFlag()
+}
 
 func takesOne(cmd *cmdline.Command, f *cmdline.Setting) bool {
 	return takesValue(cmd, f) && !takesList(cmd, f) && !f.Repeated

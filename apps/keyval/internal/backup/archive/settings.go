@@ -121,7 +121,7 @@ func (a *Archive) checkEncryption(cluster string, o Options) error {
 	begins := len(o.Recipients) > 0 && !before.encrypted
 	switch {
 	case begins && slices.ContainsFunc(slices.Collect(maps.Values(a.folders)), (*folder).hasPlaintext):
-		return errors.New("the archive holds plain text, which would stay readable without the key: use -recipient with a new URL; once that archive has a base, delete this one, and run keyval archive forget with its URL")
+		return errors.New("the archive holds plain text, which would stay readable without the key: use -recipient with a new URL outside this one; once you no longer need to restore the times that only this archive has, delete it, and run keyval archive forget with its URL")
 	case omitted && before.encrypted:
 		return errors.New("the archive is encrypted: pass its public keys with -recipient, or -recipient none to store all data in plain text from now on")
 	case omitted && emptied:

@@ -27,6 +27,9 @@ func (c *Call) checkLeadingFlags() (err error) {
 	return nil
 }
 
+// switchWords could be keys or ids for other commands, but after a node's switch they are meant as its value.
+var switchWords = []string{"0", "1", "yes", "no", "on", "off"}
+
 // readFlag returns the value of f, which words[0] names, and the words after it. It refuses what the
 // flag package would silently misread.
 func (c *Call) readFlag(f *Setting, words []string) (value string, rest []string, err error) {
@@ -36,6 +39,9 @@ func (c *Call) readFlag(f *Setting, words []string) (value string, rest []string
 	case f.IsBoolFlag():
 		if len(rest) > 0 && (strings.EqualFold(rest[0], "true") || strings.EqualFold(rest[0], "false")) {
 			return "", nil, Usagef("-%s takes no separate value: use -%[1]s=%s; if %s is an argument, put -- before it", name, strings.ToLower(rest[0]), rest[0])
+		}
+		if len(rest) > 0 && c.Command.ResolvesFlags && slices.Contains(switchWords, strings.ToLower(rest[0])) {
+			return "", nil, Usagef("-%s takes no separate value: use -%[1]s=true or -%[1]s=false; for a directory of that name, use ./%s", name, rest[0])
 		}
 		value = "true"
 	case len(rest) == 0:

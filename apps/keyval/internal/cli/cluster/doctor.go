@@ -62,6 +62,9 @@ func doctorCommand(table plugs.Table) *cmdline.Command {
 				return err
 			}
 			r.Finish(ignored)
+			for i, f := range r.Findings {
+				r.Findings[i].Remedy = s.ForCluster(f.Remedy)
+			}
 			show := func(r *doctor.Report) error { return printReport(s, r) }
 			if s.Format == session.FormatJSON {
 				show = func(r *doctor.Report) error { return s.JSON(r) }
@@ -176,7 +179,7 @@ func printReport(s *session.Session, r *doctor.Report) error {
 	}
 	noLeader := slices.ContainsFunc(r.Findings, func(f doctor.Finding) bool { return f.Code == "no-leader" })
 	for _, a := range r.Archives {
-		if err := s.Line("the archive", a.Name, restorable(a, noLeader)); err != nil {
+		if err := s.Line("the archive", a.Name, s.ForCluster(restorable(a, noLeader))); err != nil {
 			return err
 		}
 	}

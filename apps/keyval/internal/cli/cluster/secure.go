@@ -102,7 +102,7 @@ func secure(ctx context.Context, s *session.Session, prepare, yes bool) error {
 	}
 	if prepare {
 		printSecuredNeeds(s, e)
-		return s.Line("all nodes accept plain text and TLS: move the clients to https://, then run keyval secure to refuse plain text")
+		return s.Line("all nodes accept plain text and TLS: move the clients to https://, then run", s.Command("secure"), "to refuse plain text")
 	}
 	as := s.Client
 	if e.Step != api.EncryptionRequire {
@@ -196,7 +196,7 @@ func unsecure(ctx context.Context, s *session.Session, prepare, yes bool) error 
 	plain := s.WithScheme("http")
 	_, _ = fmt.Fprintf(s.Stderr, "Clients of the open cluster need the address %s, and no certificate, password or token.\n", strings.Join(plain, ","))
 	if prepare {
-		return s.Line("all nodes accept plain text and TLS: move the clients to http://, then run keyval secure -off to disable TLS")
+		return s.Line("all nodes accept plain text and TLS: move the clients to http://, then run", s.Command("secure -off"), "to disable TLS")
 	}
 	// The last step turns TLS off, so it needs a plain connection.
 	c, err := s.Connect(session.Route{Endpoints: plain})
@@ -278,7 +278,7 @@ func advanceTo(ctx context.Context, s *session.Session, c *client.Client, goal s
 			warned = true
 			_, _ = fmt.Fprintf(s.Stderr, "keyval: waiting for %s: is it running? Check its log; a member that is permanently gone blocks this step until you remove it\n", strings.Join(missing, ", "))
 			if e.Step != api.EncryptionRequire {
-				_, _ = fmt.Fprintln(s.Stderr, "keyval: authentication is off meanwhile, even if you interrupt this command; keyval secure turns it on")
+				_, _ = fmt.Fprintln(s.Stderr, "keyval: authentication is off meanwhile, even if you interrupt this command;", s.Command("secure"), "turns it on")
 			}
 		}
 		if !tick.Sleep(ctx, pollInterval) {

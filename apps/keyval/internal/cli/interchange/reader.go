@@ -24,6 +24,7 @@ type Options struct {
 // A Reader reads the keys of one file.
 type Reader struct {
 	reading     reading
+	text        *completeReader
 	in          *input
 	compression string
 	notes       notes
@@ -36,12 +37,13 @@ func NewReader(r io.Reader, o Options) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	in := newSampledInput(completeReader{Text(raw, o.Encoding)})
+	text := &completeReader{Reader: Text(raw, o.Encoding)}
+	in := newSampledInput(text)
 	found, err := readingOf(in, o)
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{reading: found, in: in, compression: compression}, nil
+	return &Reader{reading: found, text: text, in: in, compression: compression}, nil
 }
 
 // Each calls take for each key in file order, and stops at the first error. In a format that has each
@@ -106,6 +108,10 @@ func (r *Reader) Nulls() []string { return r.notes.nulls }
 
 // Lists returns the lists read so far whose elements are stored by index.
 func (r *Reader) Lists() Lists { return r.notes.lists }
+
+// EndsInLine reports, after Each, whether the last line has no end, as when the program that wrote it was killed.
+// That does not matter for JSON.
+func (r *Reader) EndsInLine() bool { return r.text.inLine && !r.reading.isJSON }
 
 // Partial reports whether the file says that its source has more keys.
 func (r *Reader) Partial() bool { return r.notes.partial }

@@ -14,6 +14,7 @@ import (
 type reading struct {
 	what       func() string // description for the user
 	uniqueKeys bool          // whether the Reader rejects duplicate keys
+	isJSON     bool          // the text shows where it ends
 	read       func(in *input, n *notes, item func(Item, int) error) error
 }
 
@@ -96,7 +97,7 @@ func readingOf(in *input, o Options) (reading, error) {
 		}
 	default:
 		d := &document{asked: format, format: format, index: known.index}
-		r.what, r.uniqueKeys = d.String, false
+		r.what, r.uniqueKeys, r.isJSON = d.String, false, true
 		r.read = func(in *input, n *notes, item func(Item, int) error) error {
 			d.in, d.notes, d.item = jsonInput{withoutComments(in)}, n, item
 			return d.read()

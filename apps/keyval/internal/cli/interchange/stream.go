@@ -32,10 +32,16 @@ func (t textReader) Read(p []byte) (int, error) {
 const Incomplete = "\x18 this export failed, and is incomplete\n"
 
 // completeReader fails when it reaches [Incomplete].
-type completeReader struct{ io.Reader }
+type completeReader struct {
+	io.Reader
+	inLine bool // the last byte so far ends no line
+}
 
-func (c completeReader) Read(p []byte) (int, error) {
+func (c *completeReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
+	if n > 0 {
+		c.inLine = p[n-1] != '\n'
+	}
 	if bytes.IndexByte(p[:n], Incomplete[0]) >= 0 {
 		return 0, refusef(0, "the export that wrote it failed, so it is incomplete")
 	}

@@ -350,7 +350,8 @@ func delCommand() *cmdline.Command {
 // there is one, because the revert needs permission to read all keys that it looks at.
 func undoDeletion(s *session.Session, cmd *cmdline.Command, keys *session.RangeFlags, revision uint64) string {
 	folder := keys.ByFrom.String()
-	for !strings.HasPrefix(keys.ByTo.String(), folder) {
+	whole := strings.HasSuffix(folder, "/") && keys.ByTo.String() == folder[:len(folder)-1]+"0" // the byte after the slash
+	for !whole && !strings.HasPrefix(keys.ByTo.String(), folder) {
 		folder = folder[:len(folder)-1]
 	}
 	words := []string{"keyval revert"}

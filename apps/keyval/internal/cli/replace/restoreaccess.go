@@ -22,7 +22,7 @@ func NoteAccess(s *session.Session, changes []accessdiff.Change) {
 // NoteUnprotected warns if keys that needed a login in source, etcd or a backup, will need none.
 func NoteUnprotected(s *session.Session, source string, there, here bool) {
 	if there && !here {
-		s.Note("%s requires authentication, but this cluster does not: any client can do anything until you run keyval access enable", source)
+		s.Note("%s requires authentication, but this cluster does not: any client can do anything until you run %s", source, s.Command("access enable"))
 	}
 }
 

@@ -48,19 +48,20 @@ func (s *Session) checkKeys(ctx context.Context, cmd *cmdline.Command) error {
 	return s.checkWildcard(ctx, cmd)
 }
 
-// checkBound refuses a bound that looks like a time or a revision, unless keys begin like it, as when
-// they are named by date.
+// checkBound refuses a bound that looks like a time or a revision, unless keys begin or began like it,
+// as when they are named by date, or the user may not know.
 func (s *Session) checkBound(ctx context.Context, bound *cmdline.Setting) error {
 	text := bound.String()
 	if !looksLikeMoment(text) {
 		return nil
 	}
 	similar := client.Prefix(text[:min(len(text), len("now"))])
-	n, _, err := s.Count(ctx, similar, client.Stale(0))
-	if err == nil && n == 0 { // the node may lag
-		n, _, err = s.Count(ctx, similar, client.Linearizable())
+	if n, _, _ := s.Count(ctx, similar, client.Stale(0)); n > 0 { // this needs no quorum
+		return nil
 	}
-	if n > 0 || err != nil && !errors.Is(err, client.ErrForbidden) {
+	if used, err := s.isUsed(ctx, similar); used || errors.Is(err, client.ErrForbidden) {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	return s.Mistake("-%s takes a key, but %s is a time or a revision: for those, see keyval history, revert, list -at or watch -since", bound.Name, shellword.Quote(text))

@@ -1,6 +1,8 @@
 package session
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -41,12 +43,37 @@ func (s *Session) Command(name string, args ...string) string {
 	for _, arg := range args {
 		words = append(words, shellword.Quote(arg))
 	}
+	return strings.Join(append(words, s.chosenFlags()...), " ")
+}
+
+func (s *Session) chosenFlags() (words []string) {
 	for _, setting := range new(Session).ConnectionSettings() {
 		if f := s.cmd.Flag("-" + setting.Name); f.Chosen() && f.Name != "timeout" {
 			words = append(words, FlagText(f))
 		}
 	}
-	return strings.Join(words, " ")
+	return words
+}
+
+var mentionedCommand = regexp.MustCompile(`\bkeyval [a-z]+( [a-z]+)?`)
+
+// ForCluster makes the commands in a sentence of advice go to this cluster, as [Session.Command] does. It
+// leaves advice alone that names a cluster itself.
+func (s *Session) ForCluster(advice string) string {
+	flags := s.chosenFlags()
+	if len(flags) == 0 || strings.Contains(advice, "-endpoints") {
+		return advice
+	}
+	return mentionedCommand.ReplaceAllStringFunc(advice, func(text string) string {
+		cmd, words := s.root, strings.Fields(text)
+		for _, word := range words[1:] {
+			cmd = cmp.Or(cmd.Subcommand(word), cmd)
+		}
+		if cmd.Flag("-endpoints") == nil {
+			return text
+		}
+		return strings.Join(slices.Concat(words[:1], flags, words[1:]), " ")
+	})
 }
 
 // EndpointsFlag names the cluster, even if it is the default: another terminal may have another.

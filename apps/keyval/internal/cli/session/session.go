@@ -59,7 +59,7 @@ func Define(cmd *cmdline.Command, a Action) *cmdline.Command {
 	cmd.Flags = slices.Concat(cmd.Flags, []*cmdline.Setting{formatSetting(&s.Format, a.Formats)}, connection)
 	cmd.Footer = "See keyval help client for -endpoints, -timeout, TLS, logins and exit codes."
 	cmd.Run = func(ctx context.Context, c *cmdline.Call) error {
-		s.Args, s.FlagsEnded, s.Version, s.Getenv = c.Args, c.FlagsEnded, c.Version, c.Getenv
+		s.Args, s.FlagsEnded, s.Version, s.Getenv, s.root = c.Args, c.FlagsEnded, c.Version, c.Getenv, c.Root()
 		s.Stdout, s.Stderr, s.OnTerminal = bufio.NewWriter(c.Stdout), c.Stderr, cmdline.IsTerminal(c.Stdout)
 		s.ChildStdin, s.ChildStdout = c.Stdin, c.Stdout
 		return s.runAction(ctx, c.Process, cmd, a)
@@ -89,7 +89,7 @@ type Session struct {
 	Args         []string
 	FlagsEnded   bool // as in [cmdline.Call]
 	Literal      bool // -literal was given
-	cmd          *cmdline.Command
+	cmd, root    *cmdline.Command
 	skipLogin    bool   // as in the action
 	message      string // the value of -m
 	Format       Format

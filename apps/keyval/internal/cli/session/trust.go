@@ -72,7 +72,7 @@ func Certificates(ctx context.Context, to Route) (shown tls.ConnectionState, err
 func AuthorityIn(text string) (fingerprint string, err error) {
 	block, _ := pem.Decode([]byte(text))
 	if block == nil {
-		return "", errors.New("the cluster has no certificate authority yet: run keyval secure again in a few seconds")
+		return "", errors.New("the cluster has no certificate authority yet: run this command again in a few seconds")
 	}
 	cert, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {

@@ -38,6 +38,7 @@ type prefixImporter struct {
 	format uint32 // the cluster's, or 0 if that is unknown
 
 	file    rewrite.KeySet  // with the prefix
+	names   []string        // the keys of file, in order
 	skipped map[string]bool // the file's other keys, which have a lease
 	importPlan
 	written revisionSpan
@@ -53,6 +54,7 @@ type importPlan struct {
 	combined  *client.Txn        // the only transaction, if its writes are too many for a condition each
 	unchanged []api.Compare      // for each key that needs no write, the condition that this still holds
 	extra     []string           // keys that the file lacks, and that stay
+	leaseDirs []string           // folders of keys with a lease, in order; none is in another
 }
 
 func (p *prefixImporter) run(ctx context.Context) error {
@@ -83,12 +85,17 @@ func (p *prefixImporter) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return cmdline.ExitError{Code: session.ExitNotMet, Err: errors.New("nothing was stored, because another client keeps changing the file's keys: find it with keyval history, or try again")}
+	what := "changing the file's keys"
+	if p.prune {
+		what += ", or creating keys next to them"
+	}
+	return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("nothing was stored, because another client keeps %s: find it with keyval history, or try again", what)}
 }
 
 // load reads the whole input. Where a format allows a key to repeat, the last value wins.
 func (p *prefixImporter) load(ctx context.Context) error {
-	if _, err := p.isRegular(); err != nil {
+	regular, err := p.isRegular()
+	if err != nil {
 		return err
 	}
 	p.file, p.skipped = rewrite.KeySet{}, map[string]bool{}
@@ -110,11 +117,15 @@ func (p *prefixImporter) load(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w; nothing was stored", err)
 	}
+	p.names = slices.Sorted(maps.Keys(p.file))
 	if p.prune && count == 0 {
 		return cmdline.Usagef("%s has no keys, so -prune would delete all: to do that, use keyval del -prefix; nothing was stored", p.label())
 	}
 	if p.prune && p.input.Partial() {
 		return cmdline.Usagef("-prune would delete the keys that a partial listing lacks: export all keys, or leave the flag out; nothing was stored")
+	}
+	if p.prune && !regular && p.input.EndsInLine() {
+		return cmdline.Usagef("%s ends in the middle of a line, so -prune might delete keys that were cut off: check the program that wrote it, or end it with a newline; nothing was stored", p.label())
 	}
 	if count > 0 && prefixed == count {
 		return p.Mistake("the file's keys already begin with %q, and -prefix adds it again: leave the flag out, or export with -strip-prefix", p.prefix)
@@ -151,6 +162,9 @@ func (p *prefixImporter) compare(ctx context.Context) error {
 					lacking[kv.Key] = &kv
 				}
 			}
+			if folder := kv.Key[:strings.LastIndexByte(kv.Key, '/')+1]; kv.Lease != "" && len(folder) > len(p.prefix) {
+				p.noteLeased(folder)
+			}
 		}
 	}
 	deleted := slices.Sorted(maps.Keys(lacking))
@@ -164,7 +178,7 @@ func (p *prefixImporter) compare(ctx context.Context) error {
 		_, found := slices.BinarySearch(deleted, key)
 		return found
 	})
-	for _, key := range slices.Sorted(maps.Keys(p.file)) {
+	for _, key := range p.names {
 		if w := (rewrite.Change{Key: key, Now: now[key], Want: p.file[key]}); satisfies(w.Now, w.Want) {
 			p.unchanged = append(p.unchanged, w.Condition())
 		} else {
@@ -188,7 +202,7 @@ func (p *prefixImporter) plan(ctx context.Context, limits map[string]uint64) (er
 	if byFlag {
 		why = fmt.Sprintf("it takes %d transactions, because of -batch", len(p.batches))
 	}
-	lacksRoom := len(p.batches) > 1 || p.prune && uint64(len(p.writes)) == limits["max_operations"]
+	lacksRoom := len(p.batches) > 1 || uint64(len(p.writes)+len(p.pruneGuard())) > limits["max_operations"]
 	if lacksRoom && (!p.batch.fixed || len(p.writes) <= p.batch.limit) {
 		if p.combined = rewrite.Combine(p.Client, p.writes, p.guards(limits["max_operations"]), p.format); p.combined != nil {
 			p.batches = [][]rewrite.Change{p.writes}
@@ -209,7 +223,7 @@ func (p *prefixImporter) plan(ctx context.Context, limits map[string]uint64) (er
 // keys since the comparison. Each covers a range between the other keys, which may change at any rate.
 // They cannot notice a deletion, but verify does.
 func (p *prefixImporter) guards(limit uint64) []api.Compare {
-	own := slices.Collect(maps.Keys(p.file))
+	own := slices.Clone(p.names)
 	for _, w := range p.writes {
 		if w.Want == nil {
 			own = append(own, w.Key)
@@ -233,12 +247,38 @@ func (p *prefixImporter) guards(limit uint64) []api.Compare {
 	return guards
 }
 
-// pruneGuard returns, with -prune, the condition that no key has been created since the comparison.
-func (p *prefixImporter) pruneGuard() []api.Compare {
+// maxLeasedFolders limits the conditions of pruneGuard.
+const maxLeasedFolders = 16
+
+// noteLeased adds a folder to leaseDirs, unless the file has a key in it. Its keys come in order.
+func (p *prefixImporter) noteLeased(folder string) {
+	if !p.prune || len(p.leaseDirs) == maxLeasedFolders || len(p.leaseDirs) > 0 && strings.HasPrefix(folder, p.leaseDirs[len(p.leaseDirs)-1]) {
+		return
+	}
+	if i, _ := slices.BinarySearch(p.names, folder); i == len(p.names) || !strings.HasPrefix(p.names[i], folder) {
+		p.leaseDirs = append(slices.DeleteFunc(p.leaseDirs, func(f string) bool { return strings.HasPrefix(f, folder) }), folder)
+	}
+}
+
+// pruneGuard returns, with -prune, the conditions that no key has been created since the comparison. They
+// leave out the folders of keys with a lease, such as sessions, which come at any rate and are never pruned.
+func (p *prefixImporter) pruneGuard() (guards []api.Compare) {
 	if !p.prune {
 		return nil
 	}
-	return []api.Compare{{Prefix: p.prefix, Target: api.TargetCreateRevision, Op: api.Less, Number: p.revision + 1}}
+	end := func(folder string) string { return strings.TrimSuffix(folder, "/") + "0" } // the byte after the slash
+	from := p.prefix
+	guardUpTo := func(to string) {
+		if from < to {
+			guards = append(guards, api.Compare{Key: from, To: to, All: true, Target: api.TargetCreateRevision, Op: api.Less, Number: p.revision + 1})
+		}
+	}
+	for _, folder := range p.leaseDirs {
+		guardUpTo(folder)
+		from = end(folder)
+	}
+	guardUpTo(end(p.prefix))
+	return guards
 }
 
 // apply commits the transactions. The first also requires that the unchanged keys still are, as far as it

@@ -124,7 +124,7 @@ func logIn(ctx context.Context, s *session.Session, f *loginFlags) error {
 		return err
 	}
 	if !enforced {
-		_, _ = fmt.Fprintln(s.Stderr, "keyval: this cluster does not require a login yet: run keyval access enable to require one")
+		_, _ = fmt.Fprintln(s.Stderr, "keyval: this cluster does not require a login yet: run", s.Command("access enable"), "to require one")
 	}
 	if err := keepLogin(ctx, s, l); err != nil {
 		return err

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
+	"github.com/forkbikash/keyval/apps/keyval/plugs"
+)
+
+func TestAdviceGoesToTheChosenCluster(t *testing.T) {
+	for advice, want := range map[string]string{
+		"if it is lost, run keyval members remove n3":         "if it is lost, run keyval -endpoints localhost:1 members remove n3",
+		"run keyval archive forget, or keyval rejoin DIR":     "run keyval -endpoints localhost:1 archive forget, or keyval rejoin DIR",
+		"secure it with keyval secure or a firewall":          "secure it with keyval -endpoints localhost:1 secure or a firewall",
+		"run keyval backup -stale -endpoints localhost:2 out": "run keyval backup -stale -endpoints localhost:2 out",
+		"the user keyval owns it":                             "the user keyval owns it",
+	} {
+		var got string
+		root := Commands(plugs.Builtin())
+		root.Subcommands = append(root.Subcommands, session.Define(&cmdline.Command{Name: "advise"}, session.Action{
+			SkipLogin: true,
+			Run: func(_ context.Context, s *session.Session) error {
+				got = s.ForCluster(advice)
+				return nil
+			},
+		}))
+		p := cmdline.Process{Stdout: io.Discard, Stderr: io.Discard, Getenv: func(string) string { return "" }, Environ: func() []string { return nil }}
+		if code := p.Run(t.Context(), root, []string{"keyval", "advise", "-endpoints", "localhost:1"}, t.Output()); code != 0 || got != want {
+			t.Errorf("got %q and the exit code %d, want %q", got, code, want)
+		}
+	}
+}
