@@ -80,6 +80,9 @@ linters:
         path-except: ^(core|client)/
       - linters: [forbidigo]
         path: _test\.go$
+      # These stand for other people's programs.
+      - path: ^(examples/embedded/main|apps/keyval/embedded/(example|process)_test)\.go$
+        text: import 'log'|Close` is not checked
 
 formatters:
   enable:

@@ -147,7 +147,7 @@ func (c *Config) forServer() (server.Config, backend.Table, error) {
 		return cfg, table, err
 	}
 	if len(c.Join) > 0 && len(cfg.Join) == 0 {
-		return cfg, table, errors.New("Join has only an empty address: name a node, or leave it nil to found a cluster") //nolint:staticcheck,revive // it is a field's name
+		return cfg, table, errors.New("Join has only an empty address: name a node, or leave it nil to found a cluster") //nolint:staticcheck // it is a field's name
 	}
 	cfg.Dir, cfg.Version, cfg.Ready = c.Dir, server.ModuleVersion(), "the node serves"
 	cfg.Log, cfg.Local = cmp.Or(c.Logger, slog.New(warnings{slog.Default().Handler()})), server.NewLocal(cmp.Or(c.User, "root"))
@@ -162,4 +162,5 @@ func (h warnings) Enabled(ctx context.Context, l slog.Level) bool {
 }
 
 func (h warnings) WithAttrs(all []slog.Attr) slog.Handler { return warnings{h.Handler.WithAttrs(all)} }
-func (h warnings) WithGroup(name string) slog.Handler     { return warnings{h.Handler.WithGroup(name)} }
+
+func (h warnings) WithGroup(name string) slog.Handler { return warnings{h.Handler.WithGroup(name)} }

@@ -79,14 +79,13 @@ func reserve(t *testing.T) string {
 	return "127.0.0.1:" + port
 }
 
-// keyval runs a command of the program, and returns its output.
-func keyval(t *testing.T, args ...string) string {
+// keyval runs a command of the program.
+func keyval(t *testing.T, args ...string) {
 	t.Helper()
 	var out, errs strings.Builder
 	if code := app.Run(t.Context(), app.Builtin(), append([]string{"keyval"}, args...), &out, &errs); code != 0 {
 		t.Fatalf("keyval %q exited with %d: %s%s", args, code, &out, &errs)
 	}
-	return out.String()
 }
 
 // cluster starts three nodes, one after the other.

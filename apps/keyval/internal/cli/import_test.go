@@ -336,13 +336,13 @@ func TestPruneBesideNewSessions(t *testing.T) {
 	proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {
 		if r.URL.Path == "/txn" {
 			n := transactions.Add(1)
-			if replay(t, node, fmt.Sprintf("put -ttl 1h p/s/%d 1", n)); n <= 2 { // between and after the folders
-				replay(t, node, "put "+[]string{"p/s0", "p/z"}[n-1]+" 1")
+			if replay(t, node, fmt.Sprintf("put -ttl 1h p/s/%d 1", n)); n <= 3 { // between, after and in the folders
+				replay(t, node, "put "+[]string{"p/s0", "p/z", "p/t/plain"}[n-1]+" 1")
 			}
 		}
 		return false
 	})
-	play(t, node, step{"import -prefix p/ -prune -endpoints " + proxy + ` <<< '{"a":1}'`, "and deleted 3"})
+	play(t, node, step{"import -prefix p/ -prune -endpoints " + proxy + ` <<< '{"a":1}'`, "and deleted 4"})
 }
 
 func TestRevertOfAnOldChangeWhoseKeyGotALease(t *testing.T) {

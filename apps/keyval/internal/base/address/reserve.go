@@ -15,7 +15,7 @@ func Reserve(ctx context.Context, host string) (port string, _ io.Closer, _ erro
 	if err != nil {
 		return "", nil, err
 	}
-	defer l.Close() //nolint:errcheck // it only chooses the port
+	defer l.Close()
 	// The accepted end of a connection keeps the port in use.
 	dialed, err := new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
 	if err != nil {

@@ -28,7 +28,7 @@ func (c *Call) checkLeadingFlags() (err error) {
 }
 
 // switchWords could be keys or ids for other commands, but after a node's switch they are meant as its value.
-var switchWords = []string{"0", "1", "yes", "no", "on", "off"}
+var switchWords = []string{"0", "1", "t", "f", "y", "n", "yes", "no", "on", "off"}
 
 // readFlag returns the value of f, which words[0] names, and the words after it. It refuses what the
 // flag package would silently misread.

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
@@ -355,7 +357,7 @@ func undoDeletion(s *session.Session, cmd *cmdline.Command, keys *session.RangeF
 		folder = folder[:len(folder)-1]
 	}
 	words := []string{"keyval revert"}
-	if folder = folder[:strings.LastIndexByte(folder, '/')+1]; folder != "" {
+	if folder = cmp.Or(folder[:strings.LastIndexByte(folder, '/')+1], folder); folder != "" && utf8.ValidString(folder) {
 		words = append(words, "-prefix", shellword.Quote(folder))
 	} else if keys.Prefix != "" {
 		words = append(words, session.FlagText(keys.ByPrefix))

@@ -46,8 +46,11 @@ func TestCombineNeedsRoomAndVersion(t *testing.T) {
 		n, size int
 		want    bool
 	}{
-		{12, 50_000, 1, true}, {0, 200, 1, true}, {11, 200, 1, false},
-		{12, 3, transactionBytes / 4, true}, {12, 4, transactionBytes / 4, false},
+		{12, 50_000, 1, true},
+		{0, 200, 1, true},
+		{11, 200, 1, false},
+		{12, 3, transactionBytes / 4, true},
+		{12, 4, transactionBytes / 4, false},
 	} {
 		if got := Combine(nil, slices.Repeat([]Change{rewriteOfSize("a", tt.size)}, tt.n), nil, tt.format) != nil; got != tt.want {
 			t.Errorf("%d writes of %d bytes in format %d: got %t, want %t", tt.n, tt.size, tt.format, got, tt.want)

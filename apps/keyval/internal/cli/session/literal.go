@@ -49,7 +49,7 @@ func (s *Session) checkKeys(ctx context.Context, cmd *cmdline.Command) error {
 }
 
 // checkBound refuses a bound that looks like a time or a revision, unless keys begin or began like it,
-// as when they are named by date, or the user may not know.
+// as when they are named by date. A user who may not know can give any date.
 func (s *Session) checkBound(ctx context.Context, bound *cmdline.Setting) error {
 	text := bound.String()
 	if !looksLikeMoment(text) {
@@ -59,12 +59,17 @@ func (s *Session) checkBound(ctx context.Context, bound *cmdline.Setting) error 
 	if n, _, _ := s.Count(ctx, similar, client.Stale(0)); n > 0 { // this needs no quorum
 		return nil
 	}
-	if used, err := s.isUsed(ctx, similar); used || errors.Is(err, client.ErrForbidden) {
+	if used, err := s.isUsed(ctx, similar); used || errors.Is(err, client.ErrForbidden) && beginsWithYear(text) {
 		return nil
-	} else if err != nil {
+	} else if err != nil && !errors.Is(err, client.ErrForbidden) {
 		return err
 	}
 	return s.Mistake("-%s takes a key, but %s is a time or a revision: for those, see keyval history, revert, list -at or watch -since", bound.Name, shellword.Quote(text))
+}
+
+func beginsWithYear(text string) bool {
+	_, err := time.Parse("2006", text[:min(len(text), len("2006"))])
+	return err == nil
 }
 
 // checkWildcard refuses a KEY or PREFIX that ends in * and is unused. It asks only about the keys that

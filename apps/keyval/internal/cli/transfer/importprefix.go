@@ -54,7 +54,7 @@ type importPlan struct {
 	combined  *client.Txn        // the only transaction, if its writes are too many for a condition each
 	unchanged []api.Compare      // for each key that needs no write, the condition that this still holds
 	extra     []string           // keys that the file lacks, and that stay
-	leaseDirs []string           // folders of keys with a lease, in order; none is in another
+	leaseDirs []string           // folders with only keys that have a lease, in order; none is in another
 }
 
 func (p *prefixImporter) run(ctx context.Context) error {
@@ -168,6 +168,7 @@ func (p *prefixImporter) compare(ctx context.Context) error {
 		}
 	}
 	deleted := slices.Sorted(maps.Keys(lacking))
+	p.leaseDirs = slices.DeleteFunc(p.leaseDirs, func(folder string) bool { return hasKeyIn(deleted, folder) })
 	if !p.prune {
 		deleted = p.input.Lists().Elements(p.prefix, deleted)
 	}
@@ -255,13 +256,18 @@ func (p *prefixImporter) noteLeased(folder string) {
 	if !p.prune || len(p.leaseDirs) == maxLeasedFolders || len(p.leaseDirs) > 0 && strings.HasPrefix(folder, p.leaseDirs[len(p.leaseDirs)-1]) {
 		return
 	}
-	if i, _ := slices.BinarySearch(p.names, folder); i == len(p.names) || !strings.HasPrefix(p.names[i], folder) {
+	if !hasKeyIn(p.names, folder) {
 		p.leaseDirs = append(slices.DeleteFunc(p.leaseDirs, func(f string) bool { return strings.HasPrefix(f, folder) }), folder)
 	}
 }
 
-// pruneGuard returns, with -prune, the conditions that no key has been created since the comparison. They
-// leave out the folders of keys with a lease, such as sessions, which come at any rate and are never pruned.
+func hasKeyIn(sorted []string, folder string) bool {
+	i, _ := slices.BinarySearch(sorted, folder)
+	return i < len(sorted) && strings.HasPrefix(sorted[i], folder)
+}
+
+// pruneGuard returns, with -prune, the conditions that no key has been created since the comparison. Keys with
+// a lease, such as sessions, come at any rate and are never pruned. So their folders must only have no others.
 func (p *prefixImporter) pruneGuard() (guards []api.Compare) {
 	if !p.prune {
 		return nil
@@ -275,7 +281,7 @@ func (p *prefixImporter) pruneGuard() (guards []api.Compare) {
 	}
 	for _, folder := range p.leaseDirs {
 		guardUpTo(folder)
-		from = end(folder)
+		guards, from = append(guards, api.Compare{Prefix: folder, Target: api.TargetLease, Op: api.NotEqual}), end(folder)
 	}
 	guardUpTo(end(p.prefix))
 	return guards

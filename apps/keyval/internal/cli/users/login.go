@@ -12,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/logins"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
@@ -124,7 +125,11 @@ func logIn(ctx context.Context, s *session.Session, f *loginFlags) error {
 		return err
 	}
 	if !enforced {
-		_, _ = fmt.Fprintln(s.Stderr, "keyval: this cluster does not require a login yet: run", s.Command("access enable"), "to require one")
+		enable := "keyval access enable -endpoints " + shellword.Quote(strings.Join(l.Endpoints, ","))
+		if s.LoginFile != "" {
+			enable += " -login " + shellword.Quote(s.LoginFile)
+		}
+		s.Note("this cluster does not require a login yet: run %s to require one", enable)
 	}
 	if err := keepLogin(ctx, s, l); err != nil {
 		return err

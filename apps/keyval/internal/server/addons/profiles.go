@@ -66,7 +66,7 @@ func serveProfile(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "only profile and trace take seconds: fetch this profile twice, and compare them with go tool pprof -base", http.StatusBadRequest)
 		return
 	case q.Get("gc") == "1":
-		runtime.GC() //nolint:revive // the client wants a current heap
+		runtime.GC()
 	}
 	debug, _ := strconv.Atoi(q.Get("debug")) // 0 is the binary format
 	_ = p.WriteTo(w, debug)                  // the client may be gone
