@@ -1,10 +1,10 @@
 // Package embedded runs a keyval node inside a Go program.
 //
 // It is the same node as the keyval program's. That program's commands work on it, and can take its data
-// directory over. It serves the HTTP API and the web page, but neither etcd's API nor metrics.
+// directory over. It serves the HTTP API and the web page, but not etcd's API, and only one of the metrics.
 //
 // The node reads no environment variable and changes no setting of the process, so a process can run several.
-// If its disk fails, the node stops, and the program goes on: see [Node.Done].
+// If it cannot write to its disk, the node stops, and the program goes on: see [Node.Done].
 //
 // For tests, use package keyvaltest.
 package embedded
@@ -52,6 +52,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, describe(err)
 	}
+	given := c
 	reserved, err := c.reservePorts(ctx)
 	release := func() {
 		for _, r := range reserved {
@@ -61,7 +62,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	var n *Node
 	var alone bool
 	if err == nil {
-		n, alone, err = run(c, len(reserved) > 0, release)
+		n, alone, err = run(c, given, release)
 	}
 	if err != nil {
 		release()
@@ -81,8 +82,9 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	}
 }
 
-// run starts the node's goroutine, which calls stopped when it ends. It reports whether the node needs no other.
-func run(c Config, newPorts bool, stopped func()) (_ *Node, alone bool, _ error) {
+// run starts the node's goroutine, which calls stopped when it ends. given is c before its ports were
+// chosen. It reports whether the node needs no other.
+func run(c, given Config, stopped func()) (_ *Node, alone bool, _ error) {
 	cfg, table, err := c.forServer()
 	if err != nil {
 		return nil, false, cmdline.Usagef("%w", err)
@@ -90,7 +92,7 @@ func run(c Config, newPorts bool, stopped func()) (_ *Node, alone bool, _ error)
 	if err := cfg.CheckDir(); err != nil {
 		return nil, false, err
 	}
-	cfg.NewPorts, alone = newPorts, cfg.IsAlone()
+	cfg.NewHTTPPort, cfg.NewRaftPort, alone = c.HTTPAddr != given.HTTPAddr, c.RaftAddr != given.RaftAddr, cfg.IsAlone()
 	n := &Node{addr: cmp.Or(cfg.HTTPAdvertise, cfg.HTTPAddr), local: cfg.Local, done: make(chan struct{})}
 	transport := &http.Transport{DialContext: n.dial, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
 	if n.client, err = client.New([]string{"http://" + n.addr}, client.Options{Transport: transport}); err != nil {

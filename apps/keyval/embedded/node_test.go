@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/app"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/doctor"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -250,9 +252,57 @@ func TestClientActsAsItsUserAndNoOtherDoes(t *testing.T) {
 	anonymous.Close()
 	must(t, n.Close())
 
+	c.User = "nobody"
+	n = start(t, c)
+	if _, err := n.Client().Get(t.Context(), "k"); !errors.Is(err, client.ErrUnauthorized) || !strings.Contains(err.Error(), "Config.User") {
+		t.Errorf("as nobody: got %v, want ErrUnauthorized that names Config.User", err)
+	}
+	must(t, n.Close())
+
 	c.User = "shop"
 	if _, err := start(t, c).Client().Get(t.Context(), "k"); !errors.Is(err, client.ErrForbidden) {
 		t.Errorf("as shop: got %v, want ErrForbidden", err)
+	}
+}
+
+func TestWipedFounderRejoins(t *testing.T) {
+	t.Parallel()
+	c := Config{Dir: t.TempDir(), ID: "first", RaftAddr: reserve(t)}
+	first := start(t, c)
+	for range 2 {
+		must(t, start(t, Config{Dir: t.TempDir(), Join: []string{first.Addr()}}).Ready(t.Context()))
+	}
+	put(t, first, "1")
+	must(t, first.Close())
+	c.Dir = t.TempDir()
+	want(t, start(t, c), "1")
+}
+
+func TestClientOutlastsAnExpectedNode(t *testing.T) {
+	t.Parallel()
+	first := start(t, Config{InMemory: true})
+	second := start(t, Config{InMemory: true, Join: []string{first.Addr(), reserve(t)}, Expect: 3})
+	put(t, second, "1")
+}
+
+type slowStore struct{ logstore.Store }
+
+func (s slowStore) StoreLogs(logs []*raft.Log) error {
+	time.Sleep(30 * time.Millisecond)
+	return s.Store.StoreLogs(logs)
+}
+
+func TestDoctorSeesTheLatencyOfTheLog(t *testing.T) {
+	t.Parallel()
+	n := start(t, Config{Dir: t.TempDir(), LogStore: func(dir string, o logstore.Options) (logstore.Store, error) {
+		s, err := boltstore.Open(dir, o)
+		return slowStore{s}, err
+	}})
+	put(t, n, "1")
+	x, err := (&doctor.Client{Transport: new(http.Transport)}).Examine(t.Context(), []string{"http://" + n.Addr()})
+	must(t, err)
+	if got := x.Members[0].Appends(); got == nil || got.P50 < 25 {
+		t.Errorf("got the latency %+v, want at least 25 ms", got)
 	}
 }
 

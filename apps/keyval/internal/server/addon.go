@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
+	"github.com/forkbikash/keyval/apps/keyval/internal/observe/counts"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
@@ -52,7 +53,7 @@ type Parts struct {
 const StartingText = "the node is starting"
 
 func (s *server) openAddon() {
-	if s.addon = (noAddon{}); s.cfg.Addon != nil {
+	if s.addon = new(noAddon); s.cfg.Addon != nil {
 		s.addon = s.cfg.Addon(s.cfg, s.log, s.onClose)
 	}
 }
@@ -64,18 +65,27 @@ func (s *server) parts() Parts {
 	}
 }
 
-type noAddon struct{}
+// noAddon stands in for an addon. Of the metrics, it serves only the one from which doctor finds a slow disk.
+type noAddon struct{ appends counts.Appends }
 
-func (noAddon) OpenEtcd(context.Context, string, []string) (*etcddata.Dir, error) {
+func (*noAddon) OpenEtcd(context.Context, string, []string) (*etcddata.Dir, error) {
 	return nil, errors.New("only the keyval program reads it")
 }
 
-func (noAddon) LogCalls(string) func(stall.Call, time.Duration, error) {
-	return func(stall.Call, time.Duration, error) {}
+func (a *noAddon) LogCalls(string) func(stall.Call, time.Duration, error) {
+	return func(c stall.Call, took time.Duration, _ error) {
+		if c == stall.Append {
+			a.appends.Add(took)
+		}
+	}
 }
 
-func (noAddon) ConfigureServer(*http.Server, *ports.Security)               {}
-func (noAddon) ConfigureNode(*node.Config)                                  {}
-func (noAddon) ConfigureAPI(context.Context, Parts, *httpapi.Options) error { return nil }
-func (noAddon) Handler(h *httpapi.Handler) http.Handler                     { return h }
-func (noAddon) Drain(context.Context)                                       {}
+func (a *noAddon) ConfigureAPI(_ context.Context, _ Parts, o *httpapi.Options) error {
+	o.Metrics = &a.appends
+	return nil
+}
+
+func (*noAddon) ConfigureServer(*http.Server, *ports.Security) {}
+func (*noAddon) ConfigureNode(*node.Config)                    {}
+func (*noAddon) Handler(h *httpapi.Handler) http.Handler       { return h }
+func (*noAddon) Drain(context.Context)                         {}

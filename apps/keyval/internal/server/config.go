@@ -187,8 +187,8 @@ type Config struct {
 	Local *Local
 	// Log, unless nil, replaces the logger that LogLevel and LogFormat describe.
 	Log *slog.Logger
-	// NewPorts means that the system has just chosen the node's ports, so no cluster can know them.
-	NewPorts bool
+	// NewHTTPPort and NewRaftPort mean that the system has just chosen that port, so no cluster knows it.
+	NewHTTPPort, NewRaftPort bool
 	// Systemd receives the node's states.
 	Systemd NotifySocket
 }

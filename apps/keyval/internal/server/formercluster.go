@@ -80,7 +80,7 @@ func (s *server) askCaller(ctx context.Context, caller node.Peer) *formerCluster
 		return nil
 	}
 	isThisNode := func(m api.Member) bool {
-		return (m.ID == s.id.nodeID || s.isUnnamed()) && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort)
+		return (m.ID == s.id.nodeID || s.isUnnamed()) && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort || s.cfg.NewHTTPPort)
 	}
 	at := slices.IndexFunc(theirs.Members, isThisNode)
 	if at < 0 || theirs.Members[at].Joining {
@@ -100,8 +100,8 @@ func (s *server) askCaller(ctx context.Context, caller node.Peer) *formerCluster
 // listenForCluster makes a node without data and without peers join its former cluster, if that calls.
 func (s *server) listenForCluster(ctx context.Context) error {
 	c := s.cfg
-	mayGrow := c.Listing.Advertised || !c.HasEtcdFlags() && !c.InMemory()                             // others are mostly for tests, and start at once
-	if !mayGrow || c.NewPorts || c.ForceNewCluster || len(c.Join)+len(c.Peers) > 0 || c.isSecured() { // a secured node has no certificate yet
+	mayGrow := c.Listing.Advertised || !c.HasEtcdFlags() && !c.InMemory()                                // others are mostly for tests, and start at once
+	if !mayGrow || c.NewRaftPort || c.ForceNewCluster || len(c.Join)+len(c.Peers) > 0 || c.isSecured() { // a secured node has no certificate yet
 		return nil
 	}
 	f, err := s.awaitCall(ctx)

@@ -2,13 +2,16 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 // A Local connects a node to the program that embeds it. Its connections are in memory, and need neither TLS
@@ -103,16 +106,45 @@ func (s *server) serveLocal(web *http.Server) net.Listener {
 	web.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Context().Value(localKey{}) == nil {
 			remote.ServeHTTP(w, r)
-		} else if h := s.api.Load(); h == nil || !s.security.KnowsAccess(r.Context()) {
-			s.gate.refuse(w, r)
-		} else if why := s.whyForming(); why != "" && !s.id.stateful {
-			reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, why))
 		} else {
-			h.ServeHTTP(w, r)
+			s.serveProgram(w, r)
 		}
 	})
 	closed := make(chan struct{})
 	return &localListener{s.cfg.Local.conns, closed, sync.OnceFunc(func() { close(closed) })}
+}
+
+// serveProgram serves a request of the program that embeds the node.
+func (s *server) serveProgram(w http.ResponseWriter, r *http.Request) {
+	h := s.api.Load()
+	if h == nil || !s.security.KnowsAccess(r.Context()) {
+		s.gate.refuse(w, r)
+		return
+	}
+	if why := s.whyForming(); why != "" && !s.id.stateful && !s.waitedForOthers.Load() {
+		reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, why))
+		return
+	}
+	rules, name := s.node.Access(), s.cfg.Local.user
+	if _, known := rules.User(name); rules.Enforced() && !known {
+		detail := fmt.Sprintf("the embedded node's client acts as the user %q, who does not exist: create that user with keyval user add, or change Config.User", name)
+		reply.Problem(w, reply.NewProblem(http.StatusUnauthorized, "unauthorized", detail))
+		return
+	}
+	h.ServeHTTP(w, r)
+}
+
+// watchForming notes when a new cluster has all expected nodes. If one stays away, it lets the program's
+// requests through without it, like those from the network.
+func (s *server) watchForming(ctx context.Context) {
+	select {
+	case <-s.served:
+	case <-ctx.Done():
+		return
+	}
+	for end := time.Now().Add(s.catchUpTimeout()); s.whyForming() != "" && tick.Wait(ctx, 20*time.Millisecond); {
+		s.waitedForOthers.Store(time.Now().After(end))
+	}
 }
 
 var loopback = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}

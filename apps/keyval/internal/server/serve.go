@@ -189,6 +189,8 @@ type server struct {
 	complete atomic.Bool   // all nodes of -bootstrap-expect have joined
 	served   chan struct{} // closed after logReady
 
+	waitedForOthers atomic.Bool // see watchForming
+
 	shadowSync atomic.Pointer[string] // see [api.Shadow.Sync]
 }
 
@@ -437,6 +439,9 @@ func (s *server) startTasks(context.Context) error {
 	running.Go(func() { s.callVoters(asMember) })
 	running.Go(func() { s.watchUsage(asMember) })
 	running.Go(func() { s.timeline.WatchPauses(ctx) })
+	if s.cfg.Local != nil {
+		running.Go(func() { s.watchForming(ctx) })
+	}
 	s.keepFlags(ctx, running.Go)
 	running.Go(func() { s.security.Run(ctx, asMember, s.served) })
 	s.onClose(func() error {
