@@ -252,10 +252,10 @@ func TestClientActsAsItsUserAndNoOtherDoes(t *testing.T) {
 	anonymous.Close()
 	must(t, n.Close())
 
-	c.User = "nobody"
+	c.User = "missing"
 	n = start(t, c)
 	if _, err := n.Client().Get(t.Context(), "k"); !errors.Is(err, client.ErrUnauthorized) || !strings.Contains(err.Error(), "Config.User") {
-		t.Errorf("as nobody: got %v, want ErrUnauthorized that names Config.User", err)
+		t.Errorf("as a missing user: got %v, want ErrUnauthorized that names Config.User", err)
 	}
 	must(t, n.Close())
 
