@@ -191,6 +191,10 @@ func TestDrainedLeaderHandsOver(t *testing.T) {
 			t.Errorf("to any other: %s, %v", to, err)
 		}
 		net.await("its record", first.Recorded)
+		net.await("the new leader", func() bool {
+			known, ok := first.Leader()
+			return ok && known.ID == net.leader().ID()
+		})
 
 		refusedAs(t, "a stranger", net.leader().SetDrained(t.Context(), "n9", true), RefusedNotMember)
 		if err := first.SetDrained(t.Context(), "n0", true); !errors.As(err, new(*NotLeaderError)) {
