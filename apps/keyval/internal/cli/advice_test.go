@@ -16,6 +16,7 @@ func TestAdviceGoesToTheChosenCluster(t *testing.T) {
 		"run keyval archive forget, or keyval rejoin DIR":     "run keyval -endpoints localhost:1 archive forget, or keyval rejoin DIR",
 		"secure it with keyval secure or a firewall":          "secure it with keyval -endpoints localhost:1 secure or a firewall",
 		"run keyval backup -stale -endpoints localhost:2 out": "run keyval backup -stale -endpoints localhost:2 out",
+		"log in with keyval login https://a:1":                "log in with keyval login https://a:1",
 		"the user keyval owns it":                             "the user keyval owns it",
 	} {
 		var got string

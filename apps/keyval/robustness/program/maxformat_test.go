@@ -206,7 +206,7 @@ func TestClusterOfOldFormat(t *testing.T) {
 		n.program = binary
 	}
 	c.startAll(c.nodes...)
-	c.awaitFormat(command.Version)
+	c.awaitFormat(command.OldestWritten) // a newer one waits for that member
 	upgraded.put("after", "3")
 	c.awaitKeys(map[string]string{"before": "1", "meanwhile": "2", "after": "3"}, c.nodes...)
 }

@@ -69,7 +69,7 @@ func (s *Session) ForCluster(advice string) string {
 		for _, word := range words[1:] {
 			cmd = cmp.Or(cmd.Subcommand(word), cmd)
 		}
-		if cmd.Flag("-endpoints") == nil {
+		if cmd.Flag("-endpoints") == nil || cmd.Name == "login" { // which takes its address as an argument
 			return text
 		}
 		return strings.Join(slices.Concat(words[:1], flags, words[1:]), " ")
