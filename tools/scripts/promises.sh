@@ -27,6 +27,9 @@ grep -v '^#' >"$work/intended" <<'END'
 ^core/node: Read(Stale|Leader|Linearizable|Strong): value changed
 # A wrapper embeds the node, and so has every method that the API needs.
 ^core/httpapi: .*(Node|Feed)\.[A-Za-z]+: added
+# Table and Choice are aliases of the same structs, which apidiff does not follow into another package.
+^apps/keyval/(app|plugs): (Builtin|Choice|Main|Plugs|Run|Table): changed from .*(Plugs|Table|Choice)
+^bench: (Run|RunSteady): changed from .*app\.Plugs\) to .*app\.Plugs\)$
 # The manual shows none of these.
 ^core/httpapi: \(\*Handler\)\.(CallerOf|ForwardWrite|MayEnforce|ReadBarrier|WatchGroup|Watches): removed
 ^core/httpapi: (AnswerError|ErrCertificate|Feed|Node\.Leases): removed

@@ -93,7 +93,9 @@ func (s *session) run(c command) error {
 	case c.text == addToPath: // the session's PATH already has the directory of go install
 		return nil
 	case verb == "export" && strings.HasPrefix(rest, "KEYVAL_ENDPOINTS="):
-		s.exported[c.machine] = s.net.real(rest)
+		if s.exported[c.machine] = rest; s.machines == nil { // machines have the manual's addresses
+			s.exported[c.machine] = s.net.real(rest)
+		}
 		return nil
 	case verb == "git":
 		return s.checkClone(c.text)
