@@ -374,12 +374,13 @@ func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 			err = s.reset(why)
 		}
 	}
+	open := ctx.Err() == nil // first, or a loss of access in between would look like a disconnection
 	switch lost := lostAccess(ctx); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.Addr())
 	case lost != nil:
 		s.fail(lost)
-	case ctx.Err() == nil: // otherwise the client has disconnected
+	case open: // otherwise the client has disconnected
 		s.fail(err)
 	}
 }
