@@ -27,11 +27,10 @@ var destructiveAdvice = regexp.MustCompile(`(?i)` + strings.Join([]string{
 // harmlessAdvice lists, by file, the lines that match although they put no write at risk.
 var harmlessAdvice = map[string][]string{
 	"CONTRIBUTING.md":              {"To count only new runs"},
-	"README.md":                    {"rm -r ~/node0 ~/node1 ~/node2"},     // all nodes of the tour
-	"deploy/package/postremove.sh": {"rm -rf /var/lib/keyval"},            // apt purge, which promises that
-	"docs/kubernetes.md":           {"  kubectl delete pvc data-keyval-"}, // indented after a command that needs a quorum
-	"docs/reference/kubernetes.md": {
-		"  kubectl delete pvc data-keyval-",        // as above
+	"deploy/package/postremove.sh": {"rm -rf /var/lib/keyval"},                   // apt purge, which promises that
+	"docs/helm.md":                 {"kubectl delete pvc -l app.kubernetes.io/"}, // uninstalling
+	"docs/kubernetes.md": {
+		"  kubectl delete pvc data-keyval-",        // indented after a command that needs a quorum
 		"kubectl delete pvc -l app.kubernetes.io/", // uninstalling
 	},
 }

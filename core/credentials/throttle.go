@@ -15,7 +15,7 @@ type limit struct {
 	every time.Duration
 }
 
-// The limits on wrong passwords. docs/reference/api.md states them. Behind one guessing client a password
+// The limits on wrong passwords. SECURITY.md states them. Behind one guessing client a password
 // waits two turns of perPair, which must fit into the 7 s of a call of etcd's API and the 6 s of
 // the Go client's second try.
 var (

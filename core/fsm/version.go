@@ -8,6 +8,7 @@ const (
 	// Answers by idempotency key are counted, and remembered without large values.
 	version2 = 2
 	// Adds users, who own leases, sessions and answers, and per-client request limits.
+	// Adds the steps from plain text to TLS.
 	version3 = 3
 	// Adds permanent nonvoters, drained members and the removal of silent members. Clients can
 	// choose lease ids, and lossless compactions are remembered.
@@ -41,6 +42,7 @@ const (
 	// A forwarded write is valid only in the term of its tag.
 	// An announcement keeps the role of a member that is being replaced.
 	// The time that a lease has used carries over to later leaders, and its id never repeats a generation.
+	// A report about an archive names the earlier cluster, and a restore inherits the archives of the backup.
 	version11 = 11
 	// A revert can undo one revision. A bulk transaction can write any number of keys.
 	version12 = 12

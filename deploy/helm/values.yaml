@@ -1,4 +1,4 @@
-# The manual is at https://github.com/forkbikash/keyval/blob/main/docs/reference/kubernetes.md#the-helm-chart.
+# The manual is at https://github.com/forkbikash/keyval/blob/main/docs/helm.md.
 
 image:
   repository: keyval
@@ -14,7 +14,7 @@ replicas: 3
 # They cannot be turned off again.
 secure: true
 # A secured cluster needs one of these two: the output of keyval token new, or the name of
-# a secret that has it under the key "token".
+# a secret that has it under the key "token". Helm stores a joinToken in the release's history.
 joinToken: ""
 existingSecret: ""
 # Additional names for the nodes' certificates, such as a load balancer's.

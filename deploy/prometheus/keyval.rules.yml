@@ -257,7 +257,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A keyval cluster has no recent backup
-          description: "No backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} was recorded in the last 26 hours."
+          description: "No backup of the cluster {{ or $labels.exported_cluster $labels.cluster }} was recorded for more than a day."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnobackup
 
       - alert: KeyvalArchiveBehind

@@ -71,27 +71,22 @@ func sampleOf(rounds [][]string, column, part int) (s sample) {
 	return s
 }
 
-// summary returns the p50 of one client in Markdown, with the durable stores, for three and five nodes.
+// summary returns the median p50 and p99 on the local network in Markdown, with the durable stores.
 func (t commitTable) summary() string {
-	places := map[string]string{"local": "on one machine", "zones": "in zones, 2 ms apart", "regions": "in regions, 20 ms or more apart"}
-	short := func(c commitCell) string {
-		if v := c.p50.median(); v < 10 {
-			return fmt.Sprintf("%.1f", v)
-		}
-		return fmt.Sprintf("%.0f", c.p50.median())
-	}
-	lines := []string{"| the nodes are |", "|---|"}
+	lines := []string{"| nodes | clients |", "|---:|---:|"}
 	for _, store := range t.stores {
 		if store != "inmem" {
 			lines[0], lines[1] = lines[0]+" "+store+" |", lines[1]+"---:|"
 		}
 	}
-	rows := slices.DeleteFunc(slices.Clone(t.rows), func(r commitRow) bool { return r.clients != "1" })
-	for sizes := range slices.Chunk(rows, 2) {
-		line := "| " + places[sizes[0].network] + " |"
+	for _, r := range t.rows {
+		if r.network != "local" {
+			continue
+		}
+		line := "| " + r.nodes + " | " + r.clients + " |"
 		for i, store := range t.stores {
 			if store != "inmem" {
-				line += " " + short(sizes[0].cells[i]) + " / " + short(sizes[1].cells[i]) + " |"
+				line += fmt.Sprintf(" %.1f / %.1f |", r.cells[i].p50.median(), r.cells[i].p99.median())
 			}
 		}
 		lines = append(lines, line)

@@ -1,5 +1,5 @@
 // Command plots reads the benchmark results in docs/bench, draws their charts there, and writes
-// their figures into README.md and the pages in docs.
+// their figures into README.md and docs/performance.md.
 package main
 
 import (

@@ -38,10 +38,10 @@ func (p published) pages(root string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	details := filepath.Join("docs", measurements)
+	details := map[string]string{"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails}
 	parts := map[string]map[string]string{
-		"README.md": {"commit.txt": p.commit.summary(), "headline": headline},
-		details:     {"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails},
+		"README.md":           {"commit.txt": p.commit.summary(), "headline": headline},
+		"docs/performance.md": details,
 	}
 	sources := []*results{p.files["commit.txt"], p.files[steadyFile]}
 	for _, t := range tables {
@@ -49,13 +49,9 @@ func (p published) pages(root string) (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		page := filepath.Join("docs", t.page)
-		if parts[page] == nil {
-			parts[page] = make(map[string]string)
-		}
-		parts[page][t.from], sources = text, append(sources, p.files[t.from])
+		details[t.from], sources = text, append(sources, p.files[t.from])
 	}
-	parts[details]["measured"] = conditions(sources)
+	details["measured"] = conditions(sources)
 	texts := make(map[string]string)
 	for page := range parts {
 		name := filepath.Join(root, page)

@@ -36,7 +36,7 @@ func steadyText(f *results) (string, error) {
 		return "", err
 	}
 	five, err := steadyTable(f, "nodes=5")
-	return "![Write latency over time for each log store, with the truncations marked](steady.svg)\n\n" +
+	return "![Write latency over time for each log store, with the truncations marked](bench/steady.svg)\n\n" +
 		"The chart shows the slowest write at each moment on three nodes, in the round with the median stall. " +
 		"Dashed lines mark the leader's truncations. The table is for three nodes too, with times in milliseconds:\n\n" +
 		three + "\n<details><summary>Five nodes</summary>\n\n" + five + "\n</details>\n", err

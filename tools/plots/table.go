@@ -9,10 +9,10 @@ import (
 
 // A table shows the results of one file.
 type table struct {
-	from, page string // in docs/bench and in docs
-	columns    []column
-	rows       []row
-	optional   []row // shown only where they were measured
+	from     string // in docs/bench
+	columns  []column
+	rows     []row
+	optional []row // shown only where they were measured
 }
 
 // A column has the results with the given name parts.
@@ -31,9 +31,6 @@ var (
 	stores    = []column{{"etcd", "store=etcd"}, {"keyval", "store=keyval"}}
 )
 
-// The guide has the main tables, and the page beside the raw results has the others.
-const performance, measurements = "performance.md", "bench/README.md"
-
 func degraded(name string) selection { return selection{"Degraded", "case=" + name} }
 
 func millions(what string) selection { return selection{"Millions", "what=" + what} }
@@ -43,7 +40,7 @@ func failover(fault string, nodes, gigabytes int) selection {
 }
 
 var tables = []table{
-	{from: "log-stores.txt", page: measurements, columns: []column{
+	{from: "log-stores.txt", columns: []column{
 		{"append 1 KiB", "append entries=1"},
 		{"append 64 × 1 KiB", "append entries=64"},
 		{"read an entry", "read any"},
@@ -55,18 +52,18 @@ var tables = []table{
 		{"wal", selection{what: "Stores"}, "wal-p50-µs"},
 		{"sqlite", selection{what: "Stores"}, "sqlite-p50-µs"},
 	}},
-	{from: "peers.txt", page: performance, columns: peers, rows: []row{
+	{from: "peers.txt", columns: peers, rows: []row{
 		{"writes/s, 1 client", selection{"Peers", "op=write nodes=3 clients=1"}, "writes/s"},
 		{"writes/s, 256 clients", selection{"Peers", "op=write nodes=3 clients=256"}, "writes/s"},
 		{"linearizable reads/s, 256 clients", selection{"Peers", "op=read-linearizable nodes=3 clients=256"}, "reads/s"},
 	}},
-	{from: "etcd.txt", page: performance, columns: etcdPeers, rows: []row{
+	{from: "etcd.txt", columns: etcdPeers, rows: []row{
 		{"puts/s, 1 client", selection{"Peers", "op=benchmark-put clients=1"}, "writes/s"},
 		{"puts/s, 64 clients", selection{"Peers", "op=benchmark-put clients=64"}, "writes/s"},
 		{"linearizable reads/s, 64 clients", selection{"Peers", "op=benchmark-range-linearizable clients=64"}, "writes/s"},
 		{"watch latency, p50 in µs", selection{"Peers", "op=benchmark-watch-latency"}, "p50-µs"},
 	}},
-	{from: "failover.txt", page: performance, columns: stores, rows: []row{
+	{from: "failover.txt", columns: stores, rows: []row{
 		{"the leader of three nodes crashes: gap, ms", failover("crash", 3, 0), "gap-ms"},
 		{"failed calls", failover("crash", 3, 0), "failed-calls"},
 		{"the leader of five nodes crashes: gap, ms", failover("crash", 5, 0), "gap-ms"},
@@ -83,7 +80,7 @@ var tables = []table{
 		{"a leader with 1 GB of data crashes: gap, ms", failover("crash", 3, 1), "gap-ms"},
 		{"a leader with 2 GB of data crashes: gap, ms", failover("crash", 3, 2), "gap-ms"},
 	}},
-	{from: "kubernetes.txt", page: performance, columns: []column{
+	{from: "kubernetes.txt", columns: []column{
 		{"etcd", "store=etcd tls=false"},
 		{"keyval", "store=keyval tls=false"},
 		{"etcd, TLS", "store=etcd tls=true"},
@@ -94,18 +91,18 @@ var tables = []table{
 		{"memory, MB", selection{what: "Rollout"}, "peak-MB"},
 		{"CPU when idle, ms/s", selection{what: "Idle"}, "CPU-ms/s"},
 	}},
-	{from: "kubernetes-nodes.txt", page: measurements, columns: stores, rows: []row{
+	{from: "kubernetes-nodes.txt", columns: stores, rows: []row{
 		{"simulated nodes", selection{what: "Nodes"}, "nodes"},
 		{"memory at that size, MB", selection{what: "Nodes"}, "peak-MB"},
 	}},
-	{from: "pods.txt", page: measurements, columns: stores, rows: []row{
+	{from: "pods.txt", columns: stores, rows: []row{
 		{"size of {keys} pods, MB", selection{what: "Pods"}, "data-MB"},
 		{"CPU per creation, µs", selection{what: "Pods"}, "CPU-µs/create"},
 		{"CPU per update, µs", selection{what: "Pods"}, "CPU-µs/update"},
 		{"peak memory, MB", selection{what: "Pods"}, "peak-MB"},
 		{"restart, s", selection{what: "Pods"}, "restart-s"},
 	}},
-	{from: "millions.txt", page: measurements, columns: []column{{"keyval", "peer=keyval"}}, rows: []row{
+	{from: "millions.txt", columns: []column{{"keyval", "peer=keyval"}}, rows: []row{
 		{"peak memory while {keys} keys are written, GB", millions("peak-memory-while-filled-GB"), "value"},
 		{"disk, GB", millions("disk-GB"), "value"},
 		{"restart, s", millions("start-after-fill-s"), "value"},
@@ -114,13 +111,13 @@ var tables = []table{
 		{"peak memory / data size, with overwrites during a snapshot", millions("peak-memory-while-overwritten-ratio"), "value"},
 		{"peak memory / data size, during a restore", millions("peak-memory-while-restored-ratio"), "value"},
 	}},
-	{from: "backup.txt", page: measurements, columns: []column{{"keyval", "keys=1000000"}}, rows: []row{
+	{from: "backup.txt", columns: []column{{"keyval", "keys=1000000"}}, rows: []row{
 		{"write p99 without a backup, µs", selection{"Backup", "during=nothing"}, "p99-µs"},
 		{"write p99 during backups, µs", selection{"Backup", "during=backup"}, "p99-µs"},
 		{"one backup, s", selection{"Backup", "during=backup"}, "s"},
 		{"one restore, s", selection{"Backup", "during=restore"}, "s"},
 	}},
-	{from: "degraded.txt", page: measurements, columns: stores, rows: []row{
+	{from: "degraded.txt", columns: stores, rows: []row{
 		{"the leader's disk takes 4 s per sync, for 30 s: until latency is normal, s", degraded("leader-disk-4s"), "s-to-normal"},
 		{"leases lost meanwhile, of 20", degraded("leader-disk-4s"), "leases-lost"},
 		{"the same at 200 ms per sync: until latency is normal, s", degraded("leader-disk-200ms"), "s-to-normal"},
@@ -138,7 +135,7 @@ var tables = []table{
 	}, optional: []row{
 		{"a follower's link is 2.5 s late: outdated reads with `max_stale=500ms`", degraded("late-link"), "outdated-reads"},
 	}},
-	{from: "flood.txt", page: measurements, columns: []column{{"at the leader", "case=flood-leader"}, {"through a follower", "case=flood-follower"}}, rows: []row{
+	{from: "flood.txt", columns: []column{{"at the leader", "case=flood-leader"}, {"through a follower", "case=flood-follower"}}, rows: []row{
 		{"other writes that fail, %", selection{"Degraded", "store=keyval"}, "%-others-failed"},
 		{"the same on etcd", selection{"Degraded", "store=etcd"}, "%-others-failed"},
 		{"p99 of the other writes, ms", selection{"Degraded", "store=keyval"}, "others-p99-ms"},

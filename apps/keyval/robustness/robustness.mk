@@ -35,7 +35,7 @@ soak: ## run clusters under faults, and write a report: HOURS=1 REPORT=soak SOAK
 
 CASES ?= 5000
 
-corruption: ## damage a node's files, and write the table in docs/reference/faults.md: CASES=5000 or all
+corruption: ## damage a node's files, and check that it detects the damage: CASES=5000 or all
 	$(WITH_FIGURES) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./apps/keyval/robustness/corruption
 
 # Takes half an hour of processor time, and several gigabytes of memory.

@@ -1,5 +1,5 @@
 // Package mux implements the wire format of POST /stream, which multiplexes many operations
-// over one request and their results over one response. docs/reference/api.md describes the format for
+// over one request and their results over one response. docs/api.md describes the format for
 // other languages.
 //
 // [Operation] and [Result] are the frames, used by both sides; [Conn] is the client side.

@@ -103,7 +103,7 @@ Then add --set existingSecret=%[2]s-join. Or omit the second command, and add --
 
 {{- /* With --take-ownership, Helm would change the services, and then fail on the immutable selector. */}}
 {{- if and $running (not (dig "selector" "matchLabels" "app.kubernetes.io/instance" "" $running)) }}
-{{- fail (printf "the StatefulSet %s is not from this chart: choose another release name, or see %s/blob/main/docs/reference/kubernetes.md#move-from-the-manifests" $name .Chart.Home) }}
+{{- fail (printf "the StatefulSet %s is not from this chart: choose another release name, or see %s/blob/main/docs/helm.md#move-from-the-manifests" $name .Chart.Home) }}
 {{- end }}
 
 {{- if $token }}
@@ -147,7 +147,7 @@ So a rollout is safe unless a ready pod comes after one that is down.
 {{- if not $ready }}
 {{- $down = $podName }}
 {{- else if $down }}
-{{- fail (printf "this upgrade would stop %s while %s is not ready, which can cost the quorum: wait for that pod, or if it needs the new values, see %s/blob/main/docs/reference/kubernetes.md#upgrade-while-a-pod-is-down" $podName $down $.Chart.Home) }}
+{{- fail (printf "this upgrade would stop %s while %s is not ready, which can cost the quorum: wait for that pod, or if it needs the new values, see %s/blob/main/docs/helm.md#upgrade-while-a-pod-is-down" $podName $down $.Chart.Home) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -19,7 +19,7 @@ func parseMaxFormat(to *uint32) func(string) error {
 		case err != nil:
 			return fmt.Errorf("must be the format of the release to return to; this release has %d", command.Version)
 		case n < command.OldestWritten:
-			return fmt.Errorf("this release writes no format below %d: remove the setting, and see docs/reference/upgrading.md", command.OldestWritten)
+			return fmt.Errorf("this release writes no format below %d: remove the setting, and see CHANGELOG.md", command.OldestWritten)
 		}
 		*to = uint32(n)
 		return nil

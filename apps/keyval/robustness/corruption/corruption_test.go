@@ -50,11 +50,6 @@ func TestDamagedNodeNeverServesWrongData(t *testing.T) {
 		t.Fatal(err)
 	}
 	damageNodes(t, most, of)
-	if asked != "" && !t.Failed() {
-		if err := of.publish(); err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 // damageNodes runs about most cases of each kind for each store.

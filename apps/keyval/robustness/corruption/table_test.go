@@ -97,7 +97,3 @@ func (t *table) String() string {
 	}
 	return b.String()
 }
-
-func (t *table) publish() error {
-	return report.Fill("../../../../docs/reference/faults.md", "make corruption", t.String())
-}

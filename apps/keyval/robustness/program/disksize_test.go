@@ -21,7 +21,7 @@ import (
 const stateEnv = "KEYVAL_TEST_STATE"
 
 // Disk usage always stays below three times the state plus 512 MiB, however much is written and even if
-// no value compresses, as docs/reference/log-stores.md promises. Snapshots take less than 2.25 times the state,
+// no value compresses, as docs/log-stores.md promises. Snapshots take less than 2.25 times the state,
 // plus the part of a third snapshot that is written before space is freed for it. That bound can also
 // be checked at a small scale.
 func TestDiskIsBoundedByTheState(t *testing.T) {

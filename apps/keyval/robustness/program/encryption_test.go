@@ -47,7 +47,7 @@ func TestCertificatesAreRenewedWithoutDowntime(t *testing.T) {
 	c.members(c.nodes...)
 	w := startWriting("key", c.nodes...)
 
-	// Follow docs/reference/security.md: first trust both CAs, then replace the certificates, then trust only the
+	// Follow docs/secure.md: first trust both CAs, then replace the certificates, then trust only the
 	// new CA.
 	for _, n := range c.nodes {
 		n.give("ca.crt", before.cert(t)+after.cert(t))

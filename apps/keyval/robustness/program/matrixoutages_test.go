@@ -42,7 +42,7 @@ func (m *matrix) outageHoldings() (all []holding, end func()) {
 }
 
 // servedWithoutLeader reports whether a node without a leader authorizes a place from its last known
-// state, as docs/reference/api.md describes. None of these places shows or changes keys.
+// state, as SECURITY.md describes. None of these places shows or changes keys.
 func (c *credential) servedWithoutLeader(place string) bool {
 	switch place {
 	case "Raft's port", "connection to Raft's port", "renewal": // otherwise no leader could be elected

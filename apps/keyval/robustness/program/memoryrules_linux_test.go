@@ -28,7 +28,7 @@ var (
 	memoryValue = flag.Int("memory.value", 33_000, "the size of the values in TestMemoryRules, in bytes")
 )
 
-// streamingMemory is what docs/reference/backups.md allows a command that streams a backup, in addition to
+// streamingMemory is what docs/backups.md allows a command that streams a backup, in addition to
 // memoryPerChange for each change in its history.
 const streamingMemory, memoryPerChange = 96 << 20, 150
 
@@ -198,7 +198,7 @@ func (c *fullCluster) checkCommands() {
 	archiver.Code(c.t)
 	changes := 64 << 20 / (*memoryValue + 64) // the default of history_bytes
 	c.checkCommand("restore -dry-run", c.command("restore", "-dry-run", "-timeout="+patience.String(), "full"), uint64(streamingMemory+changes*memoryPerChange))
-	limit := 2*c.quota + 256<<20 // see docs/reference/backups.md
+	limit := 2*c.quota + 256<<20 // see docs/archive.md
 	for _, line := range []string{"restore -dry-run -archive", "archive verify"} {
 		c.checkCommand(line, c.commandWith(memoryLimit(limit), append(strings.Fields(line), archive, "-timeout="+patience.String())...), limit)
 	}

@@ -51,7 +51,7 @@ func Publish(dir, docs string) error {
 			return err
 		}
 	}
-	return Fill(filepath.Join(docs, tableFile), "soak -publish", table(all))
+	return fill(filepath.Join(docs, tableFile), table(all))
 }
 
 // displayNames maps the names that package logstoretest uses to descriptions for readers.
@@ -133,17 +133,17 @@ func distinct(commits []string) []string {
 
 func thousands(n int) string { return humanize.Comma(int64(n)) }
 
-// Fill replaces the section of a page that is marked as written by command.
-func Fill(page, command, text string) error {
+// fill replaces the section of a page that is marked as generated.
+func fill(page, text string) error {
 	b, err := os.ReadFile(page)
 	if err != nil {
 		return err
 	}
-	begin, end := "<!-- written by "+command+" -->\n", "<!-- end -->"
+	const begin, end = "<!-- written by soak -publish -->\n", "<!-- end -->"
 	head, rest, found := strings.Cut(string(b), begin)
 	_, tail, closed := strings.Cut(rest, end)
 	if !found || !closed {
-		return fmt.Errorf("%s has no section marked as written by %s", page, command)
+		return fmt.Errorf("%s has no section marked as written by soak -publish", page)
 	}
 	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644) //nolint:gosec // docs are public
 }

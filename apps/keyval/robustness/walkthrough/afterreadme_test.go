@@ -23,10 +23,9 @@ var (
 // other guides have left their data behind.
 func TestGuidesWorkAfterREADME(t *testing.T) {
 	t.Parallel()
-	const readme, ending = "README.md", "## Clean up"
+	const readme = "README.md"
 	s := newSession(t)
-	tour, _, _ := strings.Cut(read(t, readme), ending)
-	s.follow(readme, tour)
+	s.follow(readme, read(t, readme))
 	s.do("", interruptAll)
 
 	for _, name := range manual(t) {
@@ -57,9 +56,6 @@ func TestGuidesWorkAfterREADME(t *testing.T) {
 	s.do("", "keyval -id node2 -haddr localhost:11002 -raddr localhost:12002 -join :11000 ~/node2")
 	s.awaitOutput(alone, "node0 has a leader now")
 	s.do("", "keyval get -timeout 60s user1", "batman")
-
-	s.follow(readme, section(t, readme, ending))
-	s.follow(readme, section(t, readme, "## Quick start"))
 }
 
 func (s *session) awaitOutput(p *process, text string) {

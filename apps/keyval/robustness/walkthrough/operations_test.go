@@ -15,19 +15,7 @@ const (
 
 	// nightly is the part of the backups page that needs the production page's cluster.
 	nightly = "## Back up every night"
-	// quotas is the last part of the production page, which runs on a node of its own.
-	quotas = "## Limit each program"
 )
-
-func TestQuotas(t *testing.T) {
-	t.Parallel()
-	const reference = "docs/reference/quotas.md"
-	s := newSession(t)
-	s.do("", install)
-	s.do("", node0)
-	s.follow(production, section(t, production, quotas))
-	s.follow(reference, read(t, reference))
-}
 
 // The test plays the failures whose output the page shows.
 func TestOperations(t *testing.T) {
@@ -66,7 +54,4 @@ func TestBackups(t *testing.T) {
 	before, after, _ := strings.Cut(read(t, backups), section(t, backups, nightly))
 	s.follow(backups, before)
 	s.follow(backups, after)
-	for _, name := range []string{"docs/reference/backups.md", "docs/reference/archive.md"} {
-		s.follow(name, read(t, name))
-	}
 }

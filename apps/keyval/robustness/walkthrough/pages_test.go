@@ -9,8 +9,6 @@ const node0 = "keyval -id node0 ~/node0"
 
 func TestAPI(t *testing.T) { walk(t, "docs/api.md", install, node0) }
 
-func TestAPIRules(t *testing.T) { walk(t, "docs/reference/api.md", install, node0) }
-
 func TestCommandLine(t *testing.T) {
 	t.Parallel()
 	s := newSession(t)
@@ -31,14 +29,14 @@ func TestCommandLine(t *testing.T) {
 	s.follow("docs/cli.md", read(t, "docs/cli.md"))
 }
 
-func TestCommandLineRules(t *testing.T) { walk(t, "docs/reference/cli.md", install, node0) }
-
 func TestHistory(t *testing.T) { walk(t, "docs/history.md", install, node0) }
 
 func TestLogStores(t *testing.T) { walk(t, "docs/log-stores.md", install) }
 
-func TestLogStoreDetails(t *testing.T) { walk(t, "docs/reference/log-stores.md", install) }
+func TestTransports(t *testing.T) { walk(t, "docs/transports.md", install) }
 
-func TestAlerts(t *testing.T) { walk(t, "docs/alerts.md", install, node0) }
+func TestQuotas(t *testing.T) { walk(t, "docs/quotas.md", install, node0) }
+
+func TestArchive(t *testing.T) { walk(t, "docs/archive.md", install, node0) }
 
 func TestCLUSTERING(t *testing.T) { walk(t, "CLUSTERING.md", install) }

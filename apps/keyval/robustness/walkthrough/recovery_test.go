@@ -11,8 +11,7 @@ func TestProduction(t *testing.T) { bootInstalled(t, 4).buildProduction() }
 
 // buildProduction follows the production page, and sets up the nightly backup.
 func (s *session) buildProduction() {
-	cluster, _, _ := strings.Cut(read(s.t, production), section(s.t, production, quotas))
-	before, after, _ := strings.Cut(cluster, "Once `journalctl -u keyval-archive` shows `stored a base`")
+	before, after, _ := strings.Cut(read(s.t, production), "Once `journalctl -u keyval-archive` shows `stored a base`")
 	s.follow(production, before)
 	s.await(address(4), "journalctl -u keyval-archive | grep 'stored a base'")
 	// A reader is slower than the archiver's report to all members.
@@ -27,7 +26,6 @@ func TestRecovery(t *testing.T) {
 	node1, node2, node3, program := threeMachines[0], threeMachines[1], threeMachines[2], address(5)
 	s := bootInstalled(t, 5)
 	const (
-		rareCases   = "docs/reference/recovery.md"
 		archiver    = "192.168.0.4"
 		export      = "export KEYVAL_ENDPOINTS=https://192.168.0.1:11000,https://192.168.0.2:11000,https://192.168.0.3:11000"
 		logIn       = "keyval login -token-file ~/frontend.token https://192.168.0.1:11000"
@@ -71,9 +69,6 @@ func TestRecovery(t *testing.T) {
 	s.do(node1, "keyval whoami -timeout 60s", "...root...") // retries until the node stops waiting for an election
 	s.do(node1, "keyval doctor || true", "...no leader: 1 of 3 voters is up...")
 	recovering, restoring, _ := strings.Cut(section(t, recovery, "## Two nodes are dead"), "### Restore what")
-	saving, recovering, _ := strings.Cut(recovering, "### Find the newest copy")
-	s.follow(recovery, saving)
-	s.follow(rareCases, section(t, rareCases, "## Read a value from a backup"))
 	s.follow(recovery, recovering)
 	s.await(node1, "keyval doctor | grep 'this cluster lacks'") // as the page says
 	s.follow(recovery, restoring)

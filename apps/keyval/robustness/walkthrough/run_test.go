@@ -26,7 +26,7 @@ import (
 )
 
 // notWalked are pages whose commands need packages, Kubernetes, a browser or minutes.
-var notWalked = []string{"CONTRIBUTING.md", "docs/install.md", "docs/kubernetes.md", "docs/learn.md", "docs/performance.md", "docs/reference/kubernetes.md"}
+var notWalked = []string{"CONTRIBUTING.md", "docs/helm.md", "docs/install.md", "docs/kubernetes.md", "docs/learn.md", "docs/performance.md"}
 
 // walked returns the pages whose commands are run.
 func walked(t *testing.T) []string {
@@ -326,7 +326,7 @@ func (s *session) kill(c command) error {
 		sig = syscall.SIGKILL
 	}
 	for _, n := range s.nodes {
-		if n.running() && n.machine == c.machine && strings.Contains(n.text, m[2]) {
+		if n.running() && n.machine == c.machine && regexp.MustCompile(m[2]).MatchString(n.text) {
 			killed++
 			n.signal(sig)
 			var want error

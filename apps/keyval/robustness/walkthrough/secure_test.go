@@ -21,5 +21,3 @@ func TestSecure(t *testing.T) {
 	s.do(first, asProgram+"lock scheduler true || true'", `keyval: user shop may not write the key "_locks/scheduler/...`)
 	s.follow(page, after)
 }
-
-func TestOwnCertificates(t *testing.T) { walk(t, "docs/reference/security.md", install) }

@@ -22,7 +22,7 @@ func TestBackendsAreDocumented(t *testing.T) {
 	help := strings.Join(strings.Fields(read(t, serveHelp)), " ")
 	for _, kind := range []struct{ page, heading, says string }{
 		{"docs/log-stores.md", "## Log stores", `storage backend for the Raft log: ([a-z, ]+);`},
-		{"docs/reference/flags.md", "## Transports", `transport for Raft messages: ([a-z, ]+) \(`},
+		{"docs/transports.md", "## Transports", `transport for Raft messages: ([a-z, ]+) \(`},
 	} {
 		m := regexp.MustCompile(kind.says).FindStringSubmatch(help)
 		if m == nil {
@@ -48,7 +48,7 @@ func TestREADMEShowsCompiledCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	all = slices.DeleteFunc(all, func(f fence) bool { return f.language != "go" })
-	sources := []string{"examples/custom-backend/main.go", "client/example_readme_test.go"}
+	sources := []string{"examples/custom-backend/main.go", "examples/embedded/main.go"}
 	if len(all) != len(sources) {
 		t.Fatalf("the README has %d blocks of Go, want one from each of %v", len(all), sources)
 	}
@@ -72,7 +72,7 @@ func TestCommandsAreInBashBlocks(t *testing.T) {
 		}
 		inBash := map[int]bool{}
 		for _, f := range all {
-			if !slices.Contains([]string{"bash", "go", "js", "mermaid", "nginx", "text", "yaml"}, f.language) {
+			if !slices.Contains([]string{"bash", "go", "js", "json", "mermaid", "nginx", "text", "yaml"}, f.language) {
 				t.Errorf("%s:%d: a block of %q: commands go into bash blocks", name, f.line, f.language)
 			}
 			for i := range f.lines {
@@ -104,14 +104,27 @@ func TestLinks(t *testing.T) {
 			} else {
 				file = filepath.Join(filepath.Dir(name), file)
 			}
-			if _, err := os.Stat(filepath.Join(root(t), file)); err != nil {
-				t.Errorf("%s links to %s: %v", name, m[1], err)
-				continue
-			}
-			if anchor != "" && !slices.Contains(anchors(read(t, file)), anchor) {
-				t.Errorf("%s links to %s, and no heading is so called", name, m[1])
-			}
+			checkLink(t, name, file, anchor)
 		}
+	}
+}
+
+// The pages that the program, the alerts, the chart and the packages name exist.
+func TestPrintedAddresses(t *testing.T) {
+	found := run(t, "git", "grep", "-oE", `docs/[a-zA-Z/-]+\.md(#[a-z0-9-]+)?`, "--", ":!*.md", ":!*_test.go")
+	for line := range strings.Lines(found) {
+		name, address, _ := strings.Cut(strings.TrimSpace(line), ":")
+		file, anchor, _ := strings.Cut(address, "#")
+		checkLink(t, name, file, anchor)
+	}
+}
+
+func checkLink(t *testing.T, from, file, anchor string) {
+	t.Helper()
+	if _, err := os.Stat(filepath.Join(root(t), file)); err != nil {
+		t.Errorf("%s links to %s: %v", from, file, err)
+	} else if anchor != "" && !slices.Contains(anchors(read(t, file)), anchor) {
+		t.Errorf("%s links to %s, which has no heading #%s", from, file, anchor)
 	}
 }
 

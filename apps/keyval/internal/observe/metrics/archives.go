@@ -16,7 +16,7 @@ var archiveGauges = []gauge{
 	archiveTime("keyval_archive_last_verification_timestamp_seconds", "When keyval archive verify last ran, whatever its result.",
 		func(a api.Archive) time.Time { return a.Verified }),
 	{
-		"keyval_archive_warning", "1 for each current warning about the archive.",
+		"keyval_archive_warning", "1 for each current warning about the archive: archive_behind, archive_failing, archive_gap, archive_newer or archive_unverified.",
 		[]string{"archive", "code"},
 		func(l *readings, set func(float64, ...string)) {
 			for _, a := range l.archives {

@@ -117,6 +117,20 @@ func (m *Metrics) Handler(s Source) http.Handler {
 	}), scrapeTimeout, "the scrape timed out\n")
 }
 
+// Descriptions returns the descriptions of all metrics that a node can serve, for the manual.
+func Descriptions() []*prometheus.Desc {
+	all := append(newGauges(Source{}).descs, prefixBytes, prefixKeys, prefixWrites, prefixGrowth, prefixesAtMax)
+	registered := make(chan *prometheus.Desc)
+	go func() {
+		defer close(registered)
+		New().registry.Describe(registered)
+	}()
+	for d := range registered {
+		all = append(all, d)
+	}
+	return all
+}
+
 // requests counts HTTP requests. Every request looks up its route's series, so the lookup takes no
 // lock.
 type requests struct {
@@ -142,7 +156,7 @@ func (r *requests) register(to *prometheus.Registry) {
 		Name: "keyval_http_requests_total", Help: "HTTP requests, by route and status. Status 0 means that the request was aborted.",
 	}, []string{"route", "status"})
 	r.took = prometheus.NewHistogramVec(prometheus.HistogramOpts{
-		Name: "keyval_http_request_seconds", Buckets: counts.Buckets[:], Help: "Latency of HTTP requests, by route. Watches and streams last as long as their clients keep them open.",
+		Name: "keyval_http_request_seconds", Buckets: counts.Buckets[:], Help: "Latency of HTTP requests, by route. Watches and streams last as long as their clients keep them open. Calls of etcd's API are left out.",
 	}, []string{"route"})
 	to.MustRegister(r.total, r.took)
 	r.known.Store(&map[routeStatus]series{})

@@ -135,7 +135,7 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	m.LogCalls("wal")
 	is := names(scrape(t, m), `(?m)^# TYPE (keyval_\w+)`)
 	if told := names(string(page), "(?m)^\\| `(keyval_\\w+)"); !slices.Equal(is, told) {
-		t.Errorf("the page tells of\n%s\nand there are\n%s", strings.Join(told, "\n"), strings.Join(is, "\n"))
+		t.Errorf("the page has\n%s\nand there are\n%s\ncomplete Descriptions, and run make reference", strings.Join(told, "\n"), strings.Join(is, "\n"))
 	}
 }
 

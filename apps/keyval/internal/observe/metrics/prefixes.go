@@ -15,10 +15,10 @@ import (
 const maxPrefixes = 20
 
 var (
-	prefixBytes   = prefixDesc("keyval_prefix_bytes", "The size of the largest and the busiest prefixes, as it counts toward quotas.")
-	prefixKeys    = prefixDesc("keyval_prefix_keys", "The keys of these prefixes.")
-	prefixWrites  = prefixDesc("keyval_prefix_writes_per_second", "Their writes in the last minute. It may be an estimate.")
-	prefixGrowth  = prefixDesc("keyval_prefix_growth_bytes_per_second", "Their growth in the last minute. It may be an estimate.")
+	prefixBytes   = prefixDesc("keyval_prefix_bytes", "The size of the 20 largest and the 20 busiest prefixes, as it counts toward quotas. A scraper sees only those that it may read, unless the node has -metrics-prefixes.")
+	prefixKeys    = prefixDesc("keyval_prefix_keys", "The number of keys of each prefix in keyval_prefix_bytes.")
+	prefixWrites  = prefixDesc("keyval_prefix_writes_per_second", "The rate of writes to each prefix in keyval_prefix_bytes, over the last minute. It may be an estimate.")
+	prefixGrowth  = prefixDesc("keyval_prefix_growth_bytes_per_second", "The growth of each prefix in keyval_prefix_bytes, over the last minute. It may be an estimate.")
 	prefixesAtMax = prefixDesc("keyval_full_prefixes", "Prefixes at 90% of their quota, or at their share of the cluster's. Those whose names are hidden have an empty label.")
 )
 

@@ -217,7 +217,7 @@ func (c *cluster) readCopy(report string) *state {
 	return c.read(newest, nil)
 }
 
-// causes maps what keyval says when it refuses a random past to the words of docs/reference/etcd.md for it.
+// causes maps what keyval says when it refuses a random past to the words of docs/etcd.md for it.
 var causes = map[string]string{
 	"is not in the database yet":      "the log has a change that the database lacks",
 	"one has missed a change":         "a member has missed that another was added or removed",
@@ -226,7 +226,7 @@ var causes = map[string]string{
 
 // wantRefusal verifies that keyval refuses for a cause that is in the report, and in the manual.
 func (c *cluster) wantRefusal(keyval, report string) {
-	manual, err := os.ReadFile("../../../../../docs/reference/etcd.md")
+	manual, err := os.ReadFile("../../../../../docs/etcd.md")
 	c.must(err)
 	_, problems, _ := strings.Cut(report, "Problems:\n")
 	problem, _, _ := strings.Cut(problems, "\n")

@@ -101,11 +101,11 @@ func (m *manifests) place(what string) any {
 	return nil
 }
 
-// codeBlocks returns the code in a language between a heading and the next, in the guide or its reference.
+// codeBlocks returns the code in a language between a heading and the next, in the page on the manifests or that on the chart.
 func codeBlocks(t *testing.T, heading, language string) (all []string) {
 	t.Helper()
 	var text []byte
-	for _, page := range []string{"kubernetes.md", "reference/kubernetes.md"} {
+	for _, page := range []string{"kubernetes.md", "helm.md"} {
 		more, err := os.ReadFile("../../../../../docs/" + page)
 		if err != nil {
 			t.Fatal(err)

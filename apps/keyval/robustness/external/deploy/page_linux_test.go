@@ -19,7 +19,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// A reader follows docs/kubernetes.md and its reference. Without a control plane, it has a kubectl that
+// A reader follows docs/kubernetes.md and docs/helm.md. Without a control plane, it has a kubectl that
 // implements only what the manifests' commands need.
 type reader struct {
 	c      *cluster

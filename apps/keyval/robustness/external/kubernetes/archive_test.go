@@ -97,9 +97,9 @@ func (p *controlPlane) createUntilKilled(apiServer *fleet.Process) (all []acknow
 	}
 }
 
-// kubectl delete namespace is undone as docs/reference/archive.md says, while the control plane runs.
+// kubectl delete namespace is undone as docs/etcd.md says, while the control plane runs.
 func TestArchiveUndoesNamespaceDeletion(t *testing.T) {
-	dryRun := manualCommand(t, "backups.md", "keyval revert -archive ~/shop-archive -to r2 -prefix shop/ ")
+	dryRun := manualCommand(t, "archive.md", "keyval revert -archive ~/shop-archive -to r2 -prefix shop/ ")
 	s := startArchivedStore(t)
 	p := s.startControlPlane()
 	p.running[controllerManager].Kill()

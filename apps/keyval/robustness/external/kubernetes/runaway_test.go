@@ -24,7 +24,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
-var runawayOnEtcd = flag.Bool("runaway-on-etcd", false, "run TestRunawayOnEtcd, which logs what docs/bench/README.md shows of etcd")
+var runawayOnEtcd = flag.Bool("runaway-on-etcd", false, "run TestRunawayOnEtcd, which logs what docs/performance.md says of etcd")
 
 const (
 	runawayQuota = 24 << 20

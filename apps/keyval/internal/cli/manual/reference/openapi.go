@@ -131,7 +131,7 @@ func settingValue(name string, value uint64) string {
 func (g *generator) http(s *spec) {
 	p := g.newPage("http.md", "HTTP calls")
 	p.printf("Every call of the HTTP API, from [openapi.json](../../core/httpapi/openapi.json), which each node serves at `/openapi.json`. " +
-		"The [guide](../api.md) has examples, the [rules](api.md) cover edge cases, and [error codes](errors.md) have their own page. " +
+		"The [guide](../api.md) has examples, and [error codes](errors.md) have their own page. " +
 		"Every `GET` also supports `HEAD`.")
 	var rows [][]string
 	for _, at := range s.Paths {

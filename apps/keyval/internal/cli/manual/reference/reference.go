@@ -1,14 +1,13 @@
-// Package reference generates the pages of docs/reference. Only a test imports it: TestReference in
-// package walkthrough, which make reference runs to rewrite the pages.
+// Package reference generates the pages of docs/reference. Only a test imports it: TestReference,
+// which make reference runs to rewrite the pages.
 //
 // To change a page, change its source:
 //
 //   - commands and flags: their [cmdline.Command];
 //   - settings and the HTTP API: core/httpapi/openapi.json;
 //   - findings: [doctor.Conditions];
-//   - error codes and exit codes: the comments of their constants.
-//
-// What follows [EndMarker] on a page is written by hand, and is kept.
+//   - error codes and exit codes: the comments of their constants;
+//   - metrics: their help texts, in package metrics.
 package reference
 
 import (
@@ -27,10 +26,7 @@ import (
 // Dir is the folder of the reference in the repository.
 const Dir = "docs/reference"
 
-// EndMarker ends the generated part of a page.
-const EndMarker = "<!-- end of generated text -->\n"
-
-const startMarker = "<!-- Generated from the program by `make reference`. Edit only below the end marker. -->\n"
+const notice = "<!-- Generated from the program by `make reference`. Do not edit. -->\n"
 
 // A generator collects pages, and the errors that it meets.
 type generator struct {
@@ -54,14 +50,12 @@ func Pages(repo fs.FS, program *cmdline.Command) (map[string]string, error) {
 	g.findings()
 	g.errorCodes(source)
 	g.http(spec)
+	g.metrics()
 	g.index()
 
 	texts := map[string]string{}
 	for name, p := range g.pages {
-		name = path.Join(Dir, name)
-		old, _ := fs.ReadFile(repo, name) // a new page has no handwritten part
-		_, handwritten, _ := strings.Cut(string(old), EndMarker)
-		texts[name] = startMarker + p.String() + "\n" + EndMarker + handwritten
+		texts[path.Join(Dir, name)] = notice + p.String()
 	}
 	return texts, errors.Join(g.errs...)
 }
@@ -109,19 +103,15 @@ func (g *generator) index() {
 			links = append(links, fmt.Sprintf("- [%s](%s)", g.pages[name].title, name))
 		}
 	}
-	p.printf("%s", strings.Join(links, "\n"))
-
-	links = nil
 	names, _ := fs.Glob(g.repo, Dir+"/*.md") // the pattern is valid
 	for _, name := range names {
-		if g.pages[path.Base(name)] == nil {
-			title, _, _ := strings.Cut(string(g.read(name)), "\n")
-			links = append(links, fmt.Sprintf("- [%s](%s)", strings.TrimPrefix(title, "# "), path.Base(name)))
+		if g.pages[path.Base(name)] == nil { // a conformance kit generates it
+			_, text, _ := strings.Cut(string(g.read(name)), "# ")
+			title, _, _ := strings.Cut(text, "\n")
+			links = append(links, fmt.Sprintf("- [%s](%s)", title, path.Base(name)))
 		}
 	}
-	if links != nil {
-		p.printf("## Exact rules and edge cases\n\n%s", strings.Join(links, "\n"))
-	}
+	p.printf("%s", strings.Join(links, "\n"))
 
 	p.printf("## Commands")
 	p.help(g.program.Help()[1:], "###", func(tag string) string {

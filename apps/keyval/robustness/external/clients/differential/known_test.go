@@ -21,7 +21,7 @@ import (
 // knownDifference is a known difference between etcd and keyval.
 type knownDifference struct {
 	what string
-	docs string // the section of docs/reference/etcd.md that describes it; empty for etcd's bugs and for differences in wording
+	docs string // the section of docs/etcd-differences.md that describes it; empty for etcd's bugs and for differences in wording
 	// before reports that a request must not be sent, because the states would differ afterwards.
 	before func(r *run, c call, by client) bool
 	// after reports that keyval may answer a request differently.
@@ -111,13 +111,13 @@ var knownDifferences = []knownDifference{
 
 // TestKnownDifferencesAreDocumented checks that the sections named in the table exist.
 func TestKnownDifferencesAreDocumented(t *testing.T) {
-	text, err := os.ReadFile("../../../../../../docs/reference/etcd.md")
+	text, err := os.ReadFile("../../../../../../docs/etcd-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range knownDifferences {
 		if d.docs != "" && !strings.Contains(string(text), "\n## "+d.docs+"\n") {
-			t.Errorf("docs/reference/etcd.md has no section %q, which is to say: %s", d.docs, d.what)
+			t.Errorf("docs/etcd-differences.md has no section %q, which is to say: %s", d.docs, d.what)
 		}
 	}
 }
