@@ -168,7 +168,7 @@ var (
 	columns = regexp.MustCompile(` {2,}`)
 	spaces  = regexp.MustCompile(`[ \t]+`)
 	// A word with a digit, such as a time, an id or a size, with its unit. An id or a version may lack digits.
-	number = regexp.MustCompile(`(\d+T\d+-[A-Z]{6}\b|\w*\d\w*|\b[a-f]{8,}\b|\b[A-Z]{26}\b|\(devel\))([-.,:+]?\w*\d\w*)*( ?([KMGT]iB|B|[µm]?s|min)\b)?`)
+	number = regexp.MustCompile(`(\d+T\d+-[A-Z]{6}\b|\w*\d\w*|\b[a-f]{8,}\b|\b[A-Z]{26}\b|\(devel\))([-.,:+]?\w*\d\w*)*(-dirty)?( ?([KMGT]iB|B|[µm]?s|min)\b)?`)
 	// These commands also report on the machine and its load, which may even change the leader.
 	diagnosis = regexp.MustCompile(`^keyval (doctor|events|members|status)( -| /|$)`)
 )
