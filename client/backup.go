@@ -157,7 +157,7 @@ func (c *Client) CheckRestore(ctx context.Context, size, expandedSize uint64, o 
 	}
 	a, err := c.do(ctx, &call{method: http.MethodPost, path: newRestorePath(), body: body, idempotent: true, dryRun: true})
 	if err == nil {
-		err = json.Unmarshal(a.body, &checked)
+		err = api.Unmarshal(a.body, &checked)
 	}
 	return checked, err
 }

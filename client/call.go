@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -352,7 +351,7 @@ func responseError(e *endpoint, status int, header http.Header, body []byte) err
 	refusal := &Error{Revision: revisionIn(header), ModRevision: modRevisionIn(header), RetryAfter: retryAfter(header)}
 	refusal.counted = header.Get(api.HeaderAnswered) != ""
 	refusal.overHTTPS = strings.HasPrefix(header.Get("Location"), "https://")
-	if json.Unmarshal(body, &refusal.Problem) != nil || refusal.Code == "" {
+	if api.Unmarshal(body, &refusal.Problem) != nil || refusal.Code == "" {
 		refusal.Problem = api.Problem{
 			Detail: fmt.Sprintf("%s answered %s, but not as keyval does: is it the HTTP address of a node?", e.url, http.StatusText(status)),
 		}
@@ -362,6 +361,11 @@ func responseError(e *endpoint, status int, header http.Header, body []byte) err
 }
 
 func readAll(resp *http.Response) ([]byte, error) {
+	if 0 < resp.ContentLength && resp.ContentLength <= maxResponse {
+		body := make([]byte, resp.ContentLength)
+		n, err := io.ReadFull(resp.Body, body)
+		return body[:n], err
+	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
 	if err == nil && len(body) > maxResponse {
 		err = fmt.Errorf("%w: it exceeds %d bytes", errUnreadable, maxResponse)
@@ -384,7 +388,7 @@ func parseRevision(text string) uint64 {
 }
 
 func unmarshal(body []byte, into any) error {
-	if err := json.Unmarshal(body, into); err != nil {
+	if err := api.Unmarshal(body, into); err != nil {
 		return fmt.Errorf("%w: %w", errUnreadable, err)
 	}
 	return nil

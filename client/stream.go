@@ -3,7 +3,6 @@ package client
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -100,7 +99,7 @@ func (c *Client) openStream(e *endpoint, opened func()) {
 	// Without a session, each write needs an idempotency key, which costs more.
 	var created api.Session
 	r, err := s.Do(ctx, &mux.Operation{Method: http.MethodPost, Target: "/sessions"}, time.Time{})
-	if err == nil && r.Status == http.StatusOK && json.Unmarshal(r.Body, &created) == nil {
+	if err == nil && r.Status == http.StatusOK && api.Unmarshal(r.Body, &created) == nil {
 		k.session.CompareAndSwap(nil, &session{id: created.ID})
 	}
 }

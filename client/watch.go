@@ -170,21 +170,19 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	w.client.join(e, &e.watches, watchSilence)
 	defer e.watches.leave()
 	defer resp.Body.Close() //nolint:errcheck // it was only read
-	messages := newMessages(resp.Body)
+	messages := newMessages(timedReader{resp.Body, silence})
 	defer func() {
 		if w.served {
 			w.giveUp.Reset(w.client.watchTimeout)
 		}
 	}()
 	for {
-		silence.Reset(longestSilence)
 		m, err := messages.next()
-		silence.Stop() // a slow caller is not a silent node
 		if err != nil {
 			return err
 		}
 		e.answers.Add(1)
-		if m.event != api.EventError {
+		if m.event != api.EventError && !w.served {
 			w.served, w.failures, w.refusals = true, 0, nil
 			w.reportInterruption(nil)
 			w.giveUp.Stop()
@@ -193,6 +191,18 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 			return err
 		}
 	}
+}
+
+// timedReader runs a timer of longestSilence only while it waits: a slow caller is not a silent node.
+type timedReader struct {
+	io.Reader
+	silence *time.Timer
+}
+
+func (r timedReader) Read(p []byte) (int, error) {
+	r.silence.Reset(longestSilence)
+	defer r.silence.Stop()
+	return r.Reader.Read(p)
 }
 
 // reportInterruption reports a change between interrupted (why is not nil) and served, and the first
@@ -229,7 +239,7 @@ func (w *watch) handle(m message) error {
 		return refusal
 	}
 	if m.id != "" {
-		w.query.Set(paramSince, m.id)
+		w.query[paramSince] = append(w.query[paramSince][:0], m.id)
 	}
 	return nil
 }
@@ -237,22 +247,37 @@ func (w *watch) handle(m message) error {
 // message is one Server-Sent Event.
 type message struct {
 	id, event string
-	data      []byte
+	data      []byte // valid until the next message
 }
 
 // messages reads an event stream as the HTML standard defines it
 // (https://html.spec.whatwg.org/multipage/server-sent-events.html), except for retry and
 // multi-line data, which keyval does not use.
-type messages struct{ lines *bufio.Scanner }
+type messages struct {
+	lines *bufio.Scanner
+	data  []byte
+}
 
-func newMessages(r io.Reader) messages {
+func newMessages(r io.Reader) *messages {
 	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, maxResponse)
-	return messages{lines}
+	lines.Buffer(make([]byte, 32<<10), maxResponse)
+	searched := 0 // a long line arrives in many reads
+	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		if !atEOF && searched > 0 && bytes.IndexByte(data[searched:], '\n') < 0 {
+			searched = len(data)
+			return 0, nil, nil
+		}
+		n, line, err := bufio.ScanLines(data, atEOF)
+		if searched = 0; n == 0 {
+			searched = len(data)
+		}
+		return n, line, err
+	})
+	return &messages{lines: lines}
 }
 
 // next returns the next complete message. A truncated message is dropped.
-func (ms messages) next() (m message, err error) {
+func (ms *messages) next() (m message, err error) {
 	for ms.lines.Scan() {
 		line := ms.lines.Bytes()
 		if len(line) == 0 {
@@ -269,7 +294,8 @@ func (ms messages) next() (m message, err error) {
 		case "event":
 			m.event = string(value)
 		case "data":
-			m.data = bytes.Clone(value)
+			ms.data = append(ms.data[:0], value...)
+			m.data = ms.data
 		}
 	}
 	if err := ms.lines.Err(); err != nil {

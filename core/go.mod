@@ -7,6 +7,7 @@ require (
 	github.com/forkbikash/keyval/client v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/transport v0.0.0-20270105103538-27f05649342a
+	github.com/go-json-experiment/json v1.27.2
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.20.3

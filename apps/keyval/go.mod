@@ -11,6 +11,7 @@ require (
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/storage v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/transport v0.0.0-20270105103538-27f05649342a
+	github.com/go-json-experiment/json v1.27.2
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

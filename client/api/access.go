@@ -124,7 +124,7 @@ func (p Permission) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
 func (p *Permission) UnmarshalJSON(b []byte) error {
 	var j jsonPermission
-	if err := unmarshalRequest(b, &j); err != nil {
+	if err := UnmarshalRequest(b, &j); err != nil {
 		return err
 	}
 	if j.Access != AccessRead && j.Access != AccessWrite && j.Access != AccessReadWrite {

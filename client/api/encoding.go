@@ -56,13 +56,6 @@ func marshal(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// unmarshalRequest rejects unknown fields, so that no part of a request is silently ignored.
-func unmarshalRequest(b []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	return d.Decode(v)
-}
-
 // optional returns nil for an empty s, so that the JSON field is omitted.
 func optional(s string) *string {
 	if s == "" {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
@@ -215,7 +214,7 @@ func (c Change) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler].
 func (c *Change) UnmarshalJSON(b []byte) error {
 	var j jsonChange
-	if err := json.Unmarshal(b, &j); err != nil {
+	if err := unmarshal(b, &j); err != nil {
 		return err
 	}
 	*c = Change(j.plainChange)
@@ -232,7 +231,7 @@ func (d Difference) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler].
 func (d *Difference) UnmarshalJSON(b []byte) error {
 	var j jsonDifference
-	if err := json.Unmarshal(b, &j); err != nil {
+	if err := unmarshal(b, &j); err != nil {
 		return err
 	}
 	*d = Difference(j.plainDifference)

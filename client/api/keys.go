@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,8 +92,11 @@ func (kv KeyValue) MarshalJSON() ([]byte, error) { return marshal(kv.wire()) }
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (kv *KeyValue) UnmarshalJSON(b []byte) error {
+	if *kv = (KeyValue{}); scan(b, kv.scan) {
+		return nil
+	}
 	var j jsonKeyValue
-	err := json.Unmarshal(b, &j)
+	err := unmarshal(b, &j)
 	if err == nil {
 		*kv, err = j.keyValue()
 	}

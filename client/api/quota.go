@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 )
 
@@ -140,7 +139,7 @@ func (u PrefixUsage) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler].
 func (u *PrefixUsage) UnmarshalJSON(b []byte) error {
 	var j jsonPrefixUsage
-	if err := json.Unmarshal(b, &j); err != nil {
+	if err := unmarshal(b, &j); err != nil {
 		return err
 	}
 	*u = PrefixUsage(j.plainPrefixUsage)
@@ -157,7 +156,7 @@ func (q Quota) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler].
 func (q *Quota) UnmarshalJSON(b []byte) error {
 	var j jsonQuota
-	if err := json.Unmarshal(b, &j); err != nil {
+	if err := unmarshal(b, &j); err != nil {
 		return err
 	}
 	*q = Quota(j.plainQuota)

@@ -151,11 +151,15 @@ func (c Compare) MarshalJSON() ([]byte, error) {
 }
 
 // UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
-func (c *Compare) UnmarshalJSON(b []byte) (err error) {
+func (c *Compare) UnmarshalJSON(b []byte) error {
 	var j jsonCompare
-	if err := unmarshalRequest(b, &j); err != nil {
+	if err := UnmarshalRequest(b, &j); err != nil {
 		return err
 	}
+	return c.set(&j)
+}
+
+func (c *Compare) set(j *jsonCompare) error {
 	*c = Compare{Target: j.Target, Op: j.Op, All: j.To != nil}
 	text, err := c.decodeValue(j.Value)
 	if err != nil {
@@ -197,7 +201,7 @@ func (c *Compare) decodeValue(raw json.RawMessage) (text *string, err error) {
 	default:
 		return nil, unknownTarget(c.Target)
 	}
-	if raw == nil || string(raw) == "null" || json.Unmarshal(raw, value) != nil {
+	if raw == nil || string(raw) == "null" || unmarshal(raw, value) != nil {
 		return nil, fmt.Errorf("a comparison of %s needs %s as its value", c.Target, kind)
 	}
 	return text, nil
@@ -299,9 +303,13 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
 func (o *Operation) UnmarshalJSON(b []byte) error {
 	var j jsonOperation
-	if err := unmarshalRequest(b, &j); err != nil {
+	if err := UnmarshalRequest(b, &j); err != nil {
 		return err
 	}
+	return o.set(&j)
+}
+
+func (o *Operation) set(j *jsonOperation) error {
 	if err := j.check(); err != nil {
 		return err
 	}

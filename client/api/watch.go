@@ -1,7 +1,5 @@
 package api
 
-import "encoding/json"
-
 // Types of events, which are also the "event" of Server-Sent Events.
 const (
 	EventPut    = "put"
@@ -41,8 +39,11 @@ func (e Event) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (e *Event) UnmarshalJSON(b []byte) error {
+	if *e = (Event{}); scan(b, e.scan) {
+		return nil
+	}
 	var j jsonEvent
-	err := json.Unmarshal(b, &j)
+	err := unmarshal(b, &j)
 	if err == nil {
 		e.Type, e.ID = j.Type, j.ID
 		e.KeyValue, err = j.keyValue()

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -17,9 +15,10 @@ import (
 	"time"
 	"unicode"
 
+	jsonv1 "github.com/go-json-experiment/json/v1"
+
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -252,12 +251,13 @@ func parseSwitch(query, name string) (on bool, err error) {
 // would be asking for something that it does not get.
 func decodeJoin(body []byte) (node.JoinRequest, error) {
 	var j api.JoinRequest
-	if len(bytes.TrimSpace(body)) > 0 { // for an empty body, joinSyntax gives an example
-		if err := checkJSON(body); err != nil {
-			return node.JoinRequest{}, err
-		}
+	if len(bytes.TrimSpace(body)) == 0 {
+		return node.JoinRequest{}, badRequest(codeMalformedJSON, "the body is empty: %s", joinExample)
 	}
-	if err := strictjson.Decode(body, &j); err != nil {
+	if err := checkJSON(body); err != nil {
+		return node.JoinRequest{}, err
+	}
+	if err := api.UnmarshalRequest(body, &j); err != nil {
 		return node.JoinRequest{}, joinSyntax(err)
 	}
 	if err := checkJoin(j); err != nil {
@@ -286,18 +286,17 @@ func decodeJoin(body []byte) (node.JoinRequest, error) {
 	return r, nil
 }
 
+const joinExample = `send a JSON object such as {"id":"node1","addr":"localhost:12001"}`
+
 func joinSyntax(err error) error {
-	const example = `send a JSON object such as {"id":"node1","addr":"localhost:12001"}`
-	var wrongType *json.UnmarshalTypeError
+	var wrongType *jsonv1.UnmarshalTypeError
 	switch {
-	case errors.Is(err, io.EOF):
-		return badRequest(codeMalformedJSON, "the body is empty: %s", example)
 	case errors.As(err, &wrongType):
-		return badRequest(codeInvalidType, "%s cannot be a %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, example)
+		return badRequest(codeInvalidType, "%s cannot be a %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, joinExample)
 	case strings.Contains(err.Error(), "unknown field"):
 		return badRequest(codeUnknownField, "%s: this version does not support it; is this node older than the joining node?", strings.TrimPrefix(err.Error(), "json: "))
 	}
-	return badRequest(codeMalformedJSON, "the body is not JSON (%v): %s", err, example)
+	return badRequest(codeMalformedJSON, "the body is not JSON (%v): %s", err, joinExample)
 }
 
 func checkJoin(j api.JoinRequest) error {

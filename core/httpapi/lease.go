@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -26,7 +25,7 @@ func (h *Handler) postLease(_ *response, _ *http.Request, _ string, body []byte)
 		return proposal{}, err
 	}
 	var req api.LeaseRequest
-	if err := strictjson.Decode(body, &req); err != nil {
+	if err := api.UnmarshalRequest(body, &req); err != nil {
 		return proposal{}, badRequest(codeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
 	}
 	if req.TTL < 1 || req.TTL > maxLeaseTTL {

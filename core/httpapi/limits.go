@@ -125,7 +125,7 @@ const (
 	decodingShare = 8
 )
 
-// beginDecoding makes a large transaction wait for its turn, because encoding/json copies its text several
+// beginDecoding makes a large transaction wait for its turn, because decoding may copy its text several
 // times for each level of nesting. Decoding waits for nothing else, so the queue always moves.
 func (m memory) beginDecoding(body []byte) (end func()) {
 	if len(body) <= largeBody {

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -12,8 +11,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/forkbikash/keyval/client/api/strictjson"
+	jsonv1 "github.com/go-json-experiment/json/v1"
+
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 // pathArg is the parse step of a route that has nothing to parse.
@@ -279,11 +281,14 @@ func (h *Handler) bodyTooLarge() error {
 func decodeObject(body []byte, v any, example string) error {
 	var known *failure
 	if err := checkJSON(body); errors.As(err, &known) {
-		plain, _, _ := strings.Cut(strings.TrimSuffix(known.detail, sendObject), ", not ")
+		plain := strings.TrimSuffix(known.detail, sendObject)
+		if known.code == codeMalformedJSON && strings.ContainsAny(plain, "'`\"") { // the reason quotes the body
+			plain, _, _ = strings.Cut(plain, ":")
+		}
 		return badRequest(known.code, "%s; send a JSON object such as %s", plain, example)
 	}
-	err := strictjson.Decode(body, v)
-	var wrongType *json.UnmarshalTypeError
+	err := api.UnmarshalRequest(body, v)
+	var wrongType *jsonv1.UnmarshalTypeError
 	switch {
 	case err == nil:
 		return nil
@@ -310,36 +315,31 @@ func checkJSON(body []byte) error {
 	if err := checkSyntax(body); err != nil {
 		return err
 	}
-	if n := strictjson.Measure(body).Elements; n > maxElements {
+	if n := jsoncheck.Measure(body).Elements; n > maxElements {
 		return badRequest(codeInvalidType, "the lists in the body have %d entries, which is more than this call accepts", n)
 	}
 	return nil
 }
 
-// checkSyntax refuses input that encoding/json would silently alter: invalid Unicode and duplicate
+// checkSyntax refuses input that decoding would silently alter: invalid Unicode and duplicate
 // fields.
 func checkSyntax(body []byte) error {
-	p := strictjson.NewParser(body)
-	if p.AtEnd() {
+	if jsoncheck.IsEmpty(body) {
 		return badRequest(codeMalformedJSON, "the body is empty"+sendObject)
 	}
-	err := p.Skip()
-	if err == nil && !p.AtEnd() {
-		err = p.Malformed("unexpected data after the object: send one object")
-	}
-	return jsonFailure(err)
+	return jsonFailure(jsoncheck.Check(body))
 }
 
-// jsonFailure converts a strictjson error to a failure. It returns other errors unchanged.
+// jsonFailure converts a jsoncheck error to a failure. It returns other errors unchanged.
 func jsonFailure(err error) error {
-	var syntax *strictjson.SyntaxError
-	var duplicate *strictjson.DuplicateError
+	var syntax *jsoncheck.SyntaxError
+	var duplicate *jsoncheck.DuplicateError
 	switch {
 	case errors.As(err, &syntax):
 		return badRequest(codeMalformedJSON, "malformed JSON at byte %d: %s", syntax.Offset, syntax.Reason)
 	case errors.As(err, &duplicate):
 		return badRequest(codeDuplicateField, "duplicate field %s: send it once", quote(duplicate.Name))
-	case errors.Is(err, strictjson.ErrTooManyFields):
+	case errors.Is(err, jsoncheck.ErrTooManyFields):
 		return badRequest(codeUnknownField, "an object has more fields than this call accepts")
 	}
 	return err
@@ -347,7 +347,7 @@ func jsonFailure(err error) error {
 
 // stepFailure converts the error from decoding the named part of a transaction.
 func stepFailure(name string, err error) error {
-	var wrongType *json.UnmarshalTypeError
+	var wrongType *jsonv1.UnmarshalTypeError
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	switch {
 	case errors.As(err, &wrongType):

@@ -94,7 +94,7 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 		return fsm.Span{First: *revision, Last: *revision}, nil
 	}
 	text := string(to)
-	_ = json.Unmarshal(to, &text) // a number stays text
+	_ = api.UnmarshalRequest(to, &text) // a number stays text
 	t, ok := parseTime(text)
 	if !ok {
 		return span, badRequest(codeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -41,18 +40,18 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 	}
 	// A pointer field cannot distinguish null from an absent setting.
 	var named map[string]json.RawMessage
-	if err := json.Unmarshal(body, &named); err != nil || len(named) == 0 {
+	if err := api.UnmarshalRequest(body, &named); err != nil || len(named) == 0 {
 		return nil, badRequest(codeInvalidType, `the body has no settings: send a JSON object such as {"max_value_bytes":2097152}`)
 	}
 	for name, value := range named {
 		var number uint64
 		// The error does not quote the value, which may be a secret sent to the wrong endpoint.
-		if err := json.Unmarshal(value, &number); err != nil || string(value) == "null" {
+		if err := api.UnmarshalRequest(value, &number); err != nil || string(value) == "null" {
 			return nil, badRequest(codeInvalidSetting, "invalid value for %s: a setting must be a non-negative integer", quote(name))
 		}
 	}
 	var s api.Settings
-	if err := strictjson.Decode(body, &s); err != nil {
+	if err := api.UnmarshalRequest(body, &s); err != nil {
 		return nil, badRequest(codeUnknownField, "%v: GET /settings lists the settings", err)
 	}
 	changed := new(commandpb.Settings)

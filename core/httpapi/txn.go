@@ -1,17 +1,17 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"strconv"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 func parseBulk(r *http.Request, _ string) (bool, error) {
@@ -25,7 +25,7 @@ const shortestWrite = `{"op":"delete","key":"k"}`
 
 // postTxn applies one of a transaction's branches.
 func (h *Handler) postTxn(w *response, r *http.Request, bulk bool, body []byte) (proposal, error) {
-	l, entries := h.node.Limits(), strictjson.Measure(body).Elements
+	l, entries := h.node.Limits(), jsoncheck.Measure(body).Elements
 	most := l.TxnEntries()
 	if bulk {
 		most += len(body) / len(shortestWrite)
@@ -53,33 +53,16 @@ const txnExample = `send a JSON object such as {"compare":[{"key":"a","target":"
 
 // decodeTxn reads the body of POST /txn.
 func decodeTxn(body []byte, l fsm.Limits, bulk bool) (*commandpb.Txn, error) {
-	if err := checkSyntax(body); err != nil {
+	t, ok := api.ScanTxnRequest(body)
+	var invalid error
+	if !ok {
+		t, invalid = decodeSteps(body)
+	}
+	txn, err := convertTxn("", &t, l)
+	if err = cmp.Or(err, invalid); err != nil { // that of the first step
 		return nil, err
 	}
-	var t struct{ Compare, Success, Failure []json.RawMessage }
-	if err := strictjson.Decode(body, &t); err != nil {
-		return nil, stepFailure("the transaction", err)
-	}
-	txn := &commandpb.Txn{Bulk: bulk}
-	for i, raw := range t.Compare {
-		var c api.Compare
-		name := fmt.Sprintf("compare[%d]", i)
-		if err := strictjson.Decode(raw, &c); err != nil {
-			return nil, stepFailure(name, err)
-		}
-		compare, err := comparison(name, c, l)
-		if err != nil {
-			return nil, err
-		}
-		txn.Compare = append(txn.Compare, compare)
-	}
-	var err error
-	if txn.Success, err = decodeBranch("success", t.Success, l); err != nil {
-		return nil, err
-	}
-	if txn.Failure, err = decodeBranch("failure", t.Failure, l); err != nil {
-		return nil, err
-	}
+	txn.Bulk = bulk
 	if len(t.Compare)+len(t.Success)+len(t.Failure) == 0 {
 		return nil, badRequest(codeEmptyObject, "the transaction is empty: %s", txnExample)
 	}
@@ -99,28 +82,43 @@ func checkLength(t *commandpb.Txn, l fsm.Limits) error {
 	return nil
 }
 
-func decodeBranch(name string, raw []json.RawMessage, l fsm.Limits) ([]*commandpb.Operation, error) {
-	branch := make([]*commandpb.Operation, 0, len(raw))
-	for i, raw := range raw {
-		var o api.Operation
-		step := fmt.Sprintf("%s[%d]", name, i)
-		if err := strictjson.Decode(raw, &o); err != nil {
-			return nil, stepFailure(step, err)
-		}
-		decoded, err := operation(step, o, l)
-		if err != nil {
-			return nil, err
-		}
-		branch = append(branch, decoded)
+// decodeSteps decodes a transaction step by step, so that an error can name its step. With an error, it
+// returns the steps before that one.
+func decodeSteps(body []byte) (t api.TxnRequest, err error) {
+	if err := checkSyntax(body); err != nil {
+		return t, err
 	}
-	return branch, nil
+	var lists struct{ Compare, Success, Failure []json.RawMessage }
+	if err := api.UnmarshalRequest(body, &lists); err != nil {
+		return t, stepFailure("the transaction", err)
+	}
+	if t.Compare, err = decodeList[api.Compare]("compare", lists.Compare); err != nil {
+		return t, err
+	}
+	if t.Success, err = decodeList[api.Operation]("success", lists.Success); err != nil {
+		return t, err
+	}
+	t.Failure, err = decodeList[api.Operation]("failure", lists.Failure)
+	return t, err
 }
 
-// nestedTxn converts a transaction that is nested in another.
-func nestedTxn(name string, t *api.TxnRequest, l fsm.Limits) (*commandpb.Txn, error) {
+func decodeList[S any](name string, list []json.RawMessage) ([]S, error) {
+	steps := make([]S, len(list))
+	for i, text := range list {
+		if err := api.UnmarshalRequest(text, &steps[i]); err != nil {
+			return steps[:i], stepFailure(stepName(name, i), err)
+		}
+	}
+	return steps, nil
+}
+
+func stepName(list string, i int) string { return list + "[" + strconv.Itoa(i) + "]" }
+
+// convertTxn converts a transaction. Errors name its steps after prefix.
+func convertTxn(prefix string, t *api.TxnRequest, l fsm.Limits) (*commandpb.Txn, error) {
 	txn := &commandpb.Txn{}
 	for i, c := range t.Compare {
-		compare, err := comparison(fmt.Sprintf("%s.compare[%d]", name, i), c, l)
+		compare, err := comparison(stepName(prefix+"compare", i), c, l)
 		if err != nil {
 			return nil, err
 		}
@@ -130,16 +128,16 @@ func nestedTxn(name string, t *api.TxnRequest, l fsm.Limits) (*commandpb.Txn, er
 		name string
 		from []api.Operation
 		to   *[]*commandpb.Operation
-	}{{"success", t.Success, &txn.Success}, {"failure", t.Failure, &txn.Failure}} {
+	}{{prefix + "success", t.Success, &txn.Success}, {prefix + "failure", t.Failure, &txn.Failure}} {
 		for i, o := range branch.from {
-			decoded, err := operation(fmt.Sprintf("%s.%s[%d]", name, branch.name, i), o, l)
+			decoded, err := operation(stepName(branch.name, i), o, l)
 			if err != nil {
 				return nil, err
 			}
 			*branch.to = append(*branch.to, decoded)
 		}
 	}
-	return txn, checkLength(txn, l)
+	return txn, nil
 }
 
 func comparison(name string, c api.Compare, l fsm.Limits) (*commandpb.Compare, error) {
@@ -202,8 +200,11 @@ func operation(name string, o api.Operation, l fsm.Limits) (*commandpb.Operation
 			From: []byte(keys.From), To: []byte(keys.To), Limit: o.Limit, KeysOnly: o.KeysOnly, CountOnly: o.CountOnly,
 		}), nil
 	case api.OpTxn:
-		nested, err := nestedTxn(name, o.Txn, l)
-		return command.Nested(nested), err
+		nested, err := convertTxn(name+".", o.Txn, l)
+		if err != nil {
+			return nil, err
+		}
+		return command.Nested(nested), checkLength(nested, l)
 	case api.OpDeleteRange:
 		m = command.DeleteRange([]byte(keys.From), []byte(keys.To))
 		m.Previous = o.Previous

@@ -4,24 +4,26 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/cespare/xxhash/v2"
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 // postKeys writes all keys of the body, or none, at one revision.
 func (h *Handler) postKeys(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
-	if err := h.memory.reserveEntries(w, r, body, strictjson.Measure(body).Fields); err != nil {
+	if err := h.memory.reserveEntries(w, r, body, jsoncheck.Measure(body).Fields); err != nil {
 		return proposal{}, err
 	}
 	mutations, err := decodeWrite(body, h.node.Limits())
@@ -126,24 +128,42 @@ func (h *Handler) setWriteHeaders(header http.Header, revision uint64) {
 	header[headerTerm] = []string{strconv.FormatUint(h.node.Term(), 10)}
 }
 
-// decodeWrite decodes the body of POST /key, a JSON object of strings. It is stricter than
-// encoding/json, which keeps the last of two duplicate keys and replaces invalid Unicode, and so
-// would store different bytes than were sent. The mutations may share memory with body.
+// A bodyDecoder reads tokens from a body without copying it.
+type bodyDecoder struct {
+	jsontext.Decoder
+	body bytes.Buffer
+}
+
+var bodyDecoders = sync.Pool{New: func() any { return new(bodyDecoder) }}
+
+func (d *bodyDecoder) reset(body []byte) {
+	d.body = *bytes.NewBuffer(body)
+	d.Reset(&d.body, jsontext.AllowDuplicateNames(true)) // checkDuplicate names the key
+}
+
+// decodeWrite decodes the body of POST /key, a JSON object of strings. It refuses duplicate keys and
+// invalid Unicode, which would store different bytes than were sent. The mutations may share memory with body.
 func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
-	p := parser{strictjson.NewParser(body)}
-	end := p.AtEnd()
-	switch c := p.Peek(); {
-	case end:
-		return nil, badRequest(codeMalformedJSON, `the body is empty: send a JSON object such as {"key":"value"}`)
-	case c != '{' && strictjson.Kind(c) != "" && json.Valid(body):
-		return nil, badRequest(codeInvalidType, `the body is %s: send a JSON object such as {"key":"value"}`, strictjson.Kind(c))
+	const example = `send a JSON object such as {"key":"value"}`
+	d := bodyDecoders.Get().(*bodyDecoder)
+	defer bodyDecoders.Put(d)
+	d.reset(body)
+	defer d.reset(nil)
+	switch kind := d.PeekKind(); {
+	case kind == '{':
+	case jsoncheck.IsEmpty(body):
+		return nil, badRequest(codeMalformedJSON, "the body is empty: %s", example)
+	case jsontext.Value(body).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)):
+		return nil, badRequest(codeInvalidType, "the body is %s: %s", jsoncheck.Describe(kind), example)
+	default:
+		return nil, badRequest(codeMalformedJSON, "malformed JSON at byte 0: %s", example)
 	}
-	mutations, err := p.object(l)
-	if err == nil && !p.AtEnd() {
-		err = p.Malformed("unexpected data after the object: send one object")
+	mutations, err := d.puts(l)
+	if err == nil {
+		err = jsoncheck.CheckEnd(body, &d.Decoder)
 	}
 	if err != nil {
-		return nil, jsonFailure(err)
+		return nil, jsonFailure(jsoncheck.Explain(body, err))
 	}
 	if len(mutations) == 0 {
 		return nil, badRequest(codeEmptyObject, `the object has no keys: send at least one, such as {"key":"value"}`)
@@ -151,21 +171,14 @@ func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 	return mutations, nil
 }
 
-// parser reads objects of strings.
-type parser struct{ strictjson.Parser }
-
-// object parses an object of strings at the current position.
-func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err error) {
-	if !p.Take('{') {
-		return nil, p.Malformed("an object was expected")
-	}
-	if p.Space(); p.Take('}') {
-		return nil, nil
+// puts reads an object of strings.
+func (d *bodyDecoder) puts(l fsm.Limits) (mutations []*commandpb.Mutation, err error) {
+	if _, err := d.ReadToken(); err != nil {
+		return nil, err
 	}
 	var seen map[string]struct{} // allocated once there are many keys
-	for {
-		p.Space()
-		key, err := p.String("a key in double quotes was expected")
+	for d.PeekKind() != '}' {
+		key, err := d.text()
 		if err != nil {
 			return nil, err
 		}
@@ -175,7 +188,10 @@ func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err erro
 		if seen, err = checkDuplicate(seen, mutations, key); err != nil {
 			return nil, err
 		}
-		value, err := p.value(key)
+		if kind := d.PeekKind(); kind != '"' && jsoncheck.Describe(kind) != "" {
+			return nil, badRequest(codeInvalidType, "the value of %s is %s: values must be strings in double quotes", quote(string(key)), jsoncheck.Describe(kind))
+		}
+		value, err := d.text()
 		if err != nil {
 			return nil, err
 		}
@@ -183,14 +199,21 @@ func (p *parser) object(l fsm.Limits) (mutations []*commandpb.Mutation, err erro
 			return nil, err
 		}
 		mutations = append(mutations, command.Put(key, value))
-		p.Space()
-		if p.Take('}') {
-			return mutations, nil
-		}
-		if !p.Take(',') {
-			return nil, p.Malformed("a comma or a closing brace was expected")
-		}
 	}
+	_, err = d.ReadToken()
+	return mutations, err
+}
+
+// text reads a name, or a value that is a string unless it is malformed.
+func (d *bodyDecoder) text() ([]byte, error) {
+	quoted, err := d.ReadValue()
+	if err != nil {
+		return nil, err
+	}
+	if bytes.IndexByte(quoted, '\\') >= 0 {
+		return jsontext.AppendUnquote(nil, quoted)
+	}
+	return slices.Clip(quoted[1 : len(quoted)-1]), nil
 }
 
 func checkKey(key []byte, l fsm.Limits) error {
@@ -232,18 +255,6 @@ func checkDuplicate(seen map[string]struct{}, before []*commandpb.Mutation, key 
 		return seen, badRequest(codeDuplicateKey, "duplicate key %s: send each key once", quote(string(key)))
 	}
 	return seen, nil
-}
-
-// value reads the colon and the string that belong to key.
-func (p *parser) value(key []byte) ([]byte, error) {
-	if p.Space(); !p.Take(':') {
-		return nil, p.Malformed("a colon was expected")
-	}
-	p.Space()
-	if kind := strictjson.Kind(p.Peek()); kind != "" && kind != "a string" {
-		return nil, badRequest(codeInvalidType, "the value of %s is %s: values must be strings in double quotes", quote(string(key)), kind)
-	}
-	return p.String("a value in double quotes was expected")
 }
 
 const (

@@ -50,6 +50,7 @@ require (
 	github.com/forkbikash/keyval/storage v0.0.0-20270105103538-27f05649342a // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270105103538-27f05649342a // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
+	github.com/go-json-experiment/json v1.27.2 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/gogo/protobuf v1.3.2 // indirect

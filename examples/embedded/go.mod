@@ -21,6 +21,7 @@ require (
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105103538-27f05649342a // indirect
 	github.com/forkbikash/keyval/storage v0.0.0-20270105103538-27f05649342a // indirect
 	github.com/forkbikash/keyval/transport v0.0.0-20270105103538-27f05649342a // indirect
+	github.com/go-json-experiment/json v1.27.2 // indirect
 	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/hashicorp/go-hclog v1.6.3 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect

@@ -1,11 +1,14 @@
 package interchange
 
-import "bytes"
+import (
+	"bytes"
+	"io"
+)
 
 // withoutComments returns in without the comments of JSON as .NET and many editors write it.
 // The lines keep their numbers, and trailing commas become spaces.
-func withoutComments(in *input) *input {
-	return newSampledInput(&commentFilter{from: in, comma: -1})
+func withoutComments(in *input) io.Reader {
+	return &commentFilter{from: in, comma: -1}
 }
 
 type filterState int

@@ -5,38 +5,36 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
 // consulItem parses a record from consul kv export or GET /v1/kv. The value is base64-encoded, but
 // the key is not.
-func consulItem(fields []strictjson.Field, n *notes) (item Item, err error) {
+func consulItem(fields []field, n *notes) (item Item, err error) {
 	item.Value = []byte{}
 	for _, f := range fields {
-		switch strings.ToLower(f.Name) {
+		switch f.folded {
 		case "key":
-			key, err := stringOf(f)
+			key, err := f.text()
 			if err != nil {
 				return Item{}, err
 			}
-			if key != nil {
-				item.Key = *key
-			}
+			item.Key = string(key)
 		case "value":
 			if item.Value, err = fromBase64(f); err != nil {
 				return Item{}, err
 			}
 		case "flags":
-			if !isZero(f.Value) {
+			if !isZero(f.value) {
 				n.add("skipped Consul's flags, which keyval does not support")
 			}
 		case "session":
-			item.Leased = !isZero(f.Value)
+			item.Leased = !isZero(f.value)
 		}
 	}
 	if item.Key == "" {
@@ -47,9 +45,9 @@ func consulItem(fields []strictjson.Field, n *notes) (item Item, err error) {
 
 // consulOrKeyval picks the format of array elements that have only a key and a value. consul kv
 // import accepts those too, with the value in base64.
-func consulOrKeyval(has map[string]json.RawMessage) (Format, error) {
+func consulOrKeyval(has map[string]jsontext.Value) (Format, error) {
 	var value string
-	if json.Unmarshal(has["value"], &value) != nil {
+	if api.UnmarshalRequest(has["value"], &value) != nil {
 		return FormatKeyval, nil // its parser reports the error
 	}
 	decoded, err := base64.StdEncoding.Strict().DecodeString(value)

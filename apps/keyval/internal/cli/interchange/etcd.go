@@ -2,7 +2,6 @@ package interchange
 
 import (
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -10,15 +9,17 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/forkbikash/keyval/client/api/strictjson"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // etcdItem parses a record from etcdctl get -w json or etcd's HTTP gateway. Keys and values are
 // base64-encoded, and empty or zero fields are omitted.
-func etcdItem(fields []strictjson.Field) (item Item, err error) {
+func etcdItem(fields []field) (item Item, err error) {
 	item.Value = []byte{}
 	for _, f := range fields {
-		switch strings.ToLower(f.Name) {
+		switch f.folded {
 		case "key":
 			var key []byte
 			key, err = fromBase64(f)
@@ -26,7 +27,7 @@ func etcdItem(fields []strictjson.Field) (item Item, err error) {
 		case "value":
 			item.Value, err = fromBase64(f)
 		case "lease":
-			item.Leased = !isZero(f.Value)
+			item.Leased = !isZero(f.value)
 		}
 		if err != nil {
 			return Item{}, err
@@ -77,20 +78,20 @@ func (e *emptyKeys) refusal() error {
 	return refusef(e.lines[0], "the keys have no values: export them without --keys-only, or use -format etcd to store empty values")
 }
 
-func fromBase64(f strictjson.Field) ([]byte, error) {
-	text, err := stringOf(f)
-	if err != nil || text == nil {
-		return []byte{}, err
-	}
-	b, err := base64.StdEncoding.Strict().DecodeString(*text)
+func fromBase64(f field) ([]byte, error) {
+	text, err := f.text()
 	if err != nil {
-		return nil, &fieldError{f.Offset, fmt.Sprintf("%q is not valid base64: %s", f.Name, shortened(*text))}
+		return nil, err
+	}
+	b, err := base64.StdEncoding.Strict().AppendDecode([]byte{}, text)
+	if err != nil {
+		return nil, refusef(f.line, "%q is not valid base64: %s", f.name, shortened(string(text)))
 	}
 	return b, nil
 }
 
 // isZero reports whether a number, quoted or not, is 0 or absent.
-func isZero(value json.RawMessage) bool {
+func isZero(value jsontext.Value) bool {
 	text := strings.Trim(string(value), `"`)
 	n, err := strconv.ParseFloat(text, 64)
 	return err == nil && n == 0 || text == "" || text == "null"
@@ -98,7 +99,7 @@ func isZero(value json.RawMessage) bool {
 
 // etcdOrKeyval picks the format of records taken out of an export, since both formats use the same
 // field names. In keyval's the lease is always present and a string; in etcd's it can be a number.
-func etcdOrKeyval(has map[string]json.RawMessage) (Format, error) {
+func etcdOrKeyval(has map[string]jsontext.Value) (Format, error) {
 	quoted := func(name string) bool { return strings.HasPrefix(string(has[name]), `"`) }
 	switch {
 	case string(has["lease"]) == `""`:
@@ -109,7 +110,7 @@ func etcdOrKeyval(has map[string]json.RawMessage) (Format, error) {
 		return FormatKeyval, nil
 	}
 	var key, value string
-	if json.Unmarshal(has["key"], &key) != nil || has["value"] != nil && json.Unmarshal(has["value"], &value) != nil {
+	if api.UnmarshalRequest(has["key"], &key) != nil || has["value"] != nil && api.UnmarshalRequest(has["value"], &value) != nil {
 		return FormatKeyval, nil // its parser reports the error
 	}
 	decoded, err := base64.StdEncoding.Strict().DecodeString(key)

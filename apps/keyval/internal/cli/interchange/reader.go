@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
-	"github.com/forkbikash/keyval/client/api/strictjson"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 // Options describe the input file.
@@ -192,7 +192,7 @@ func (l *lines) pass(text []byte) {
 	if len(text) == 0 {
 		return
 	}
-	l.ended += strictjson.Line(text, len(text)) - 1
+	l.ended += jsoncheck.Line(text, len(text)) - 1
 	if l.afterCR && text[0] == '\n' {
 		l.ended--
 	}

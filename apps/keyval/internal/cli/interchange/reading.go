@@ -99,7 +99,7 @@ func readingOf(in *input, o Options) (reading, error) {
 		d := &document{asked: format, format: format, index: known.index}
 		r.what, r.uniqueKeys, r.isJSON = d.String, false, true
 		r.read = func(in *input, n *notes, item func(Item, int) error) error {
-			d.in, d.notes, d.item = jsonInput{withoutComments(in)}, n, item
+			d.in, d.notes, d.item = newJSONInput(withoutComments(in)), n, item
 			return d.read()
 		}
 	}

@@ -2,17 +2,16 @@ package interchange
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/safejson"
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 )
 
 // useJSON is the remedy for an object that was mistaken for a record or a listing.
@@ -26,40 +25,39 @@ var recordFields = map[Format][]string{
 }
 
 // beginsRecord reports whether an object's first field has the name and type of a record field.
-func beginsRecord(text []byte) bool {
-	p := strictjson.NewParser(text)
-	p.Take('{')
-	p.Space()
-	name, err := p.String("")
+func (d *document) beginsRecord(text []byte) bool {
+	ahead := &d.ahead
+	ahead.Reset(bytes.NewBuffer(text), lenient)
+	_, _ = ahead.ReadToken() // the brace
+	name, err := ahead.ReadToken()
 	if err != nil {
 		return false
 	}
-	p.Space()
-	p.Take(':')
-	p.Space()
-	kind := strictjson.Kind(p.Peek())
-	switch strings.ToLower(string(name)) {
+	switch strings.ToLower(name.String()) {
 	case "key", "value":
 		return true
 	case "create_revision", "mod_revision", "version", "flags", "lockindex", "createindex", "modifyindex":
-		return kind == "a number"
+		return ahead.PeekKind() == '0'
 	case "encoding":
-		_, err := p.String("")
-		return err == nil && bytes.HasSuffix(text[:p.Offset()], []byte(`"base64"`))
+		value, _ := ahead.ReadValue()
+		return string(value) == `"base64"`
 	case "lease":
-		text, err := p.String("")
-		_, noNumber := strconv.ParseUint(string(text), 10, 64)
-		return kind == "a number" || err == nil && (len(text) == 0 || noNumber == nil)
+		value, _ := ahead.ReadToken()
+		if value.Kind() != '"' {
+			return value.Kind() == '0'
+		}
+		_, err := strconv.ParseUint(value.String(), 10, 64)
+		return err == nil || value.String() == ""
 	}
 	return false
 }
 
 // recordFormat detects the format from a record's fields. listed reports whether the record is an
 // array element.
-func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
-	has := map[string]json.RawMessage{}
+func recordFormat(fields []field, listed bool) (Format, error) {
+	has := map[string]jsontext.Value{}
 	for _, f := range fields {
-		has[strings.ToLower(f.Name)] = f.Value
+		has[f.folded] = f.value
 	}
 	for _, name := range []string{"flags", "lockindex", "createindex", "modifyindex"} {
 		if has[name] != nil {
@@ -68,12 +66,12 @@ func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
 	}
 	if has["key"] == nil || has["value"] == nil {
 		for _, f := range fields {
-			if !slices.Contains(recordFields[FormatKeyval], strings.ToLower(f.Name)) {
+			if !slices.Contains(recordFields[FormatKeyval], f.folded) {
 				remedy := useJSON
 				if listed {
 					remedy = "; if the array's objects have different names, use -format json, and otherwise " + storeWhole
 				}
-				return "", &fieldError{f.Offset, "unknown field " + strconv.Quote(f.Name) + remedy}
+				return "", refusef(f.line, "unknown field %q%s", f.name, remedy)
 			}
 		}
 	}
@@ -86,18 +84,11 @@ func recordFormat(fields []strictjson.Field, listed bool) (Format, error) {
 	return etcdOrKeyval(has)
 }
 
-type fieldError struct {
-	offset int // in the text of the record
-	reason string
-}
-
-func (e *fieldError) Error() string { return e.reason }
-
 // onlyFields rejects fields that the format's records do not have.
-func onlyFields(fields []strictjson.Field, f Format) error {
-	for _, field := range fields {
-		if !slices.Contains(recordFields[f], strings.ToLower(field.Name)) {
-			return &fieldError{field.Offset, "unknown field " + strconv.Quote(field.Name)}
+func onlyFields(fields []field, f Format) error {
+	for _, one := range fields {
+		if !slices.Contains(recordFields[f], one.folded) {
+			return refusef(one.line, "unknown field %q", one.name)
 		}
 	}
 	return nil
@@ -105,47 +96,33 @@ func onlyFields(fields []strictjson.Field, f Format) error {
 
 // keyvalItem parses a record from keyval export, keyval list -o json or GET /keys. It ignores the
 // revisions, whatever their type.
-func keyvalItem(fields []strictjson.Field) (Item, error) {
-	texts := map[string]*string{"key": nil, "value": nil, "encoding": nil, "lease": nil}
+func keyvalItem(fields []field) (Item, error) {
+	var key, value, encoding, lease []byte
 	for _, f := range fields {
-		name := strings.ToLower(f.Name)
-		if _, ok := texts[name]; !ok {
-			continue
+		var err error
+		switch f.folded {
+		case "key":
+			key, err = f.text()
+		case "value":
+			value, err = f.text()
+		case "encoding":
+			encoding, err = f.text()
+		case "lease":
+			lease, err = f.text()
 		}
-		text, err := stringOf(f)
 		if err != nil {
 			return Item{}, err
 		}
-		texts[name] = text
 	}
 	switch {
-	case texts["key"] == nil || *texts["key"] == "":
+	case len(key) == 0:
 		return Item{}, errors.New(`missing "key"` + useJSON)
-	case texts["value"] == nil:
+	case value == nil:
 		return Item{}, errors.New(`missing "value"` + useJSON)
 	}
-	encoding, lease := texts["encoding"], texts["lease"]
-	if encoding == nil {
-		encoding = new(string)
-	}
-	item, err := decoded(*texts["key"], *texts["value"], *encoding)
-	item.Leased = lease != nil && *lease != ""
+	item, err := decoded(string(key), string(value), string(encoding))
+	item.Leased = len(lease) > 0
 	return item, err
-}
-
-// stringOf returns a field's string value, or nil for null.
-func stringOf(f strictjson.Field) (*string, error) {
-	p := strictjson.NewParser(f.Value)
-	switch kind := strictjson.Kind(p.Peek()); kind {
-	case "null":
-		return nil, nil
-	case "a string":
-		text, err := p.String("")
-		s := string(text)
-		return &s, err
-	default:
-		return nil, &fieldError{f.Offset, fmt.Sprintf("%q is %s: expected a string in double quotes", f.Name, kind)}
-	}
 }
 
 // lineWriter writes one record per line.

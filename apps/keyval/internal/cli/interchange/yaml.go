@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/forkbikash/keyval/client/api/strictjson"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 const (
@@ -96,7 +96,7 @@ func yamlErrorLine(text []byte) int {
 	}
 	whole := errorUpTo(len(text))
 	first := sort.Search(len(ends), func(i int) bool { return errorUpTo(ends[i]+1) == whole })
-	return strictjson.Line(text, append(ends, len(text))[first])
+	return jsoncheck.Line(text, append(ends, len(text))[first])
 }
 
 // textTags are the tags that do not change what a node's text means.

@@ -3,19 +3,20 @@ package keys
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/interchange"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 var txnAbout = slices.Concat(
@@ -84,43 +85,52 @@ func parseTxn(file []byte, encoding charset.Encoding) (request api.TxnRequest, e
 	if len(bytes.TrimSpace(text)) == 0 {
 		return request, errors.New("it is empty")
 	}
-	fields, err := strictjson.Fields(text)
-	if err != nil {
-		return request, fmt.Errorf("line %d: %w", strictjson.LineOf(text, err), err)
+	if err := jsoncheck.Check(text); err != nil {
+		return request, fmt.Errorf("line %d: %w", jsoncheck.LineOf(text, err), err)
 	}
-	for _, f := range fields {
-		switch strings.ToLower(f.Name) { // case-insensitive, like encoding/json
-		case "compare":
-			err = parseSteps(text, f, &request.Compare)
-		case "success":
-			err = parseSteps(text, f, &request.Success)
-		case "failure":
-			err = parseSteps(text, f, &request.Failure)
-		default:
-			err = fmt.Errorf("line %d: unknown field %q", strictjson.Line(text, f.Offset), f.Name)
-		}
-		if err != nil {
-			return request, err
-		}
+	d := jsontext.NewDecoder(bytes.NewBuffer(text))
+	if offset, err := parseLists(d, &request); err != nil {
+		return request, fmt.Errorf("line %d: %w", jsoncheck.Line(text, int(offset)), err)
 	}
 	return request, nil
 }
 
-// parseSteps parses one of a transaction's lists.
-func parseSteps[S any](text []byte, list strictjson.Field, to *[]S) error {
-	if string(list.Value) == "null" {
-		return nil
+// parseLists parses a transaction whose syntax is valid. An error comes with its offset.
+func parseLists(d *jsontext.Decoder, request *api.TxnRequest) (offset int64, err error) {
+	if begin, _ := d.ReadToken(); begin.Kind() != '{' {
+		return d.InputOffset(), errors.New("an object was expected")
 	}
-	err := strictjson.Elements(list.Value, func(element json.RawMessage, at int) error {
+	for err == nil && d.PeekKind() == '"' {
+		token, _ := d.ReadToken()
+		switch name := token.String(); strings.ToLower(name) {
+		case "compare":
+			offset, err = parseSteps(d, name, &request.Compare)
+		case "success":
+			offset, err = parseSteps(d, name, &request.Success)
+		case "failure":
+			offset, err = parseSteps(d, name, &request.Failure)
+		default:
+			return d.InputOffset(), fmt.Errorf("unknown field %q", name)
+		}
+	}
+	return offset, err
+}
+
+// parseSteps is parseLists for one list.
+func parseSteps[S any](d *jsontext.Decoder, name string, to *[]S) (offset int64, err error) {
+	if begin, _ := d.ReadToken(); begin.Kind() == 'n' {
+		return 0, nil
+	} else if begin.Kind() != '[' {
+		return d.InputOffset(), fmt.Errorf("%s is not an array", name)
+	}
+	for d.PeekKind() != ']' {
 		var step S
-		if err := strictjson.Decode(element, &step); err != nil {
-			return fmt.Errorf("line %d: %s[%d]: %s", strictjson.Line(text, list.At+at), list.Name, len(*to), strings.TrimPrefix(err.Error(), "json: "))
+		text, _ := d.ReadValue()
+		if err := api.UnmarshalRequest(text, &step); err != nil {
+			return d.InputOffset() - int64(len(text)), fmt.Errorf("%s[%d]: %s", name, len(*to), strings.TrimPrefix(err.Error(), "json: "))
 		}
 		*to = append(*to, step)
-		return nil
-	})
-	if errors.As(err, new(*strictjson.SyntaxError)) {
-		return fmt.Errorf("line %d: %s is not an array", strictjson.Line(text, list.At), list.Name)
 	}
-	return err
+	_, err = d.ReadToken()
+	return d.InputOffset(), err
 }

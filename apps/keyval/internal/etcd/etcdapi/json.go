@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 // jsonCall is a unary or streaming method that is also served as JSON.
@@ -153,7 +153,7 @@ func (in *incoming) decodeBody(ctx context.Context, body []byte, m proto.Message
 			return err
 		}
 	}
-	if err := in.admitEntries(ctx, m, strictjson.Measure(body).Elements, 0); err != nil {
+	if err := in.admitEntries(ctx, m, jsoncheck.Measure(body).Elements, 0); err != nil {
 		return err
 	}
 	if err := unmarshalJSON(body, m); err != nil {
@@ -168,7 +168,7 @@ func (s *Server) decodeJSON(from *json.Decoder, m proto.Message) error {
 	if err != nil {
 		return err
 	}
-	if err := s.checkEntries(m, strictjson.Measure(text).Elements); err != nil {
+	if err := s.checkEntries(m, jsoncheck.Measure(text).Elements); err != nil {
 		return err
 	}
 	return unmarshalJSON(text, m)

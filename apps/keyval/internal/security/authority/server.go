@@ -13,7 +13,6 @@ import (
 	"sync"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/strictjson"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/transport/nodecert"
@@ -166,7 +165,7 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 // issue answers a request for a certificate. The authority is nil at a node that cannot sign.
 func (s *Server) issue(r *http.Request, body []byte, authority *Authority) (any, error) {
 	var asked Request
-	if err := strictjson.Decode(body, &asked); err != nil {
+	if err := api.UnmarshalRequest(body, &asked); err != nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body is not a node's request for a certificate")
 	}
 	request, node, err := asked.parse()
@@ -263,7 +262,7 @@ func signedByOther(leaf *x509.Certificate, a *Authority) bool {
 
 func (s *Server) prepare(body []byte) (any, error) {
 	var k Key
-	if err := strictjson.Decode(body, &k); err != nil || s.Prepare == nil {
+	if err := api.UnmarshalRequest(body, &k); err != nil || s.Prepare == nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no authorities to trust")
 	}
 	return s.Prepare(k.Authorities)
@@ -271,7 +270,7 @@ func (s *Server) prepare(body []byte) (any, error) {
 
 func (s *Server) take(body []byte) (any, error) {
 	var k Key
-	if err := strictjson.Decode(body, &k); err != nil {
+	if err := api.UnmarshalRequest(body, &k); err != nil {
 		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no key of an authority")
 	}
 	if k.Certificate == "" && !s.Folder.onlyDistrusts(k.Authorities) {
