@@ -11,7 +11,7 @@ import (
 
 // raft-wal reads 64 KiB for every entry. If the entry is larger, it allocates a buffer and reads it
 // again (readFrame in its segment/reader.go). A starting node reads its log three times, so this
-// file reads the segments that were sealed before the store was opened, and only the bytes needed.
+// file reads the sealed segments, and only the bytes needed.
 
 const (
 	// indexEntry is the size of a frame's offset in a segment's index.
@@ -40,23 +40,40 @@ func newFiler(dir string, vfs types.VFS) *filer {
 
 // Open implements types.SegmentFiler.
 func (f *filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
-	opener := &rememberingFS{VFS: f.vfs}
-	r, err := segment.NewFiler(f.dir, opener).Open(info)
+	return f.openOn(&segmentFS{VFS: f.vfs}, info)
+}
+
+func (f *filer) openOn(fs *segmentFS, info types.SegmentInfo) (types.SegmentReader, error) {
+	r, err := segment.NewFiler(f.dir, fs).Open(info)
 	if err != nil {
 		return nil, err
 	}
-	return &sealedReader{r, opener.file, info, &f.buffers}, nil
+	return &sealedReader{r, fs.file, info, &f.buffers}, nil
 }
 
-// rememberingFS remembers the last file that was opened for reading.
-type rememberingFS struct {
+// segmentFS opens the file of one segment, and remembers it. Later readers share that file.
+type segmentFS struct {
 	types.VFS
 	file types.ReadableFile
 }
 
-func (r *rememberingFS) OpenReader(dir, name string) (_ types.ReadableFile, err error) {
-	r.file, err = r.VFS.OpenReader(dir, name)
-	return r.file, err
+func (s *segmentFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
+	f, err := s.VFS.Create(dir, name, size)
+	s.file = f
+	return f, err
+}
+
+func (s *segmentFS) OpenWriter(dir, name string) (types.WritableFile, error) {
+	f, err := s.VFS.OpenWriter(dir, name)
+	s.file = f
+	return f, err
+}
+
+func (s *segmentFS) OpenReader(dir, name string) (_ types.ReadableFile, err error) {
+	if s.file == nil {
+		s.file, err = s.VFS.OpenReader(dir, name)
+	}
+	return s.file, err
 }
 
 // sealedReader reads a sealed segment. The embedded reader owns the file.
