@@ -41,11 +41,19 @@ func PaceBuffers() (stop func()) {
 // mayPace reports whether the process is keyval's, and its user has not set GOGC.
 func mayPace() bool { return owned.Load() && os.Getenv("GOGC") == "" }
 
-// garbagePercent returns the GC percentage for a live heap of the given size in bytes. Garbage
-// grows with the square root of that size, which balances collection time against memory saved
-// (Kirisame et al., Optimal heap limits for reducing browser memory use, 2022).
-func garbagePercent(live, small float64) int {
-	return int(defaultGCPercent * math.Sqrt(small/max(live, small)))
+// objectBytes is the most that an object counts toward the time of a collection. Larger ones are values and
+// buffers, which have no pointers to scan.
+const objectBytes = 512
+
+// garbagePercent returns the GC percentage for a live heap of the given bytes and objects. Garbage grows
+// with the square root of a collection's time, which balances that time against memory saved (Kirisame et
+// al., Optimal heap limits for reducing browser memory use, 2022).
+func garbagePercent(live, objects, small float64) int {
+	if live <= small {
+		return defaultGCPercent
+	}
+	work := max(min(live, objects*objectBytes), small/4)
+	return max(1, int(defaultGCPercent*math.Sqrt(small*work)/live))
 }
 
 // pacer updates the GC percentage after each collection.
@@ -77,9 +85,9 @@ func (p *pacer) pace() {
 	if p.stopped {
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(garbagePercent(float64(live[0].Value.Uint64()), p.small))
+	heap := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/objects:objects"}}
+	metrics.Read(heap)
+	debug.SetGCPercent(garbagePercent(float64(heap[0].Value.Uint64()), float64(heap[1].Value.Uint64()), p.small))
 	// Nothing refers to the struct, so the next collection cleans it up.
 	runtime.AddCleanup(&struct{ *pacer }{p}, (*pacer).pace, p)
 }
