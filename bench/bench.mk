@@ -40,6 +40,9 @@ bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in
 bench-millions: build ## measure the memory, disk and restart of two million keys, in twenty minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
 	@$(call peers-bench,-millions 2000000)
 
+bench-costs: build tools-etcd tools-etcdctl ## measure the memory of a node and the CPU time of bulk calls, beside etcd, in three minutes
+	@$(call peers-bench,-costs -etcdctl "$$CLONE/bin/tools/etcdctl/etcdctl")
+
 FAILOVER_FLAGS ?=
 
 bench-failover: build tools-etcd ## crash, freeze and restart the leaders of keyval and etcd, in ten minutes (needs strace): FAILOVER_FLAGS='-gb 2 -run crash/nodes=3'

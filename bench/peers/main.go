@@ -21,6 +21,7 @@ func main() {
 	programs, p := Programs{}, plan{}
 	flag.StringVar(&programs.Keyval, "keyval", "../../bin/keyval", "`path` of the keyval program")
 	flag.StringVar(&programs.Etcd, "etcd", "etcd", "`path` of the etcd program")
+	flag.StringVar(&programs.Etcdctl, "etcdctl", "etcdctl", "`path` of the etcdctl program")
 	flag.StringVar(&p.tool, "etcd-benchmark", "benchmark", "`path` of etcd's benchmark tool")
 	flag.IntVar(&p.rounds, "rounds", 3, "number of rounds")
 	flag.DurationVar(&p.duration, "duration", 2*time.Second, "how long each case is measured in a turn")
@@ -28,11 +29,18 @@ func main() {
 	which := flag.String("run", "", "run only the cases that match this regular `expression`, such as op=write")
 	names := flag.String("peers", "", "run only these peers, such as keyval,etcd")
 	millions := flag.Int("millions", 0, "instead of the cases, measure one keyval node with this many `keys`")
+	costs := flag.Bool("costs", false, "instead of the cases, measure the memory of one node and the CPU time of bulk calls")
 	flag.Parse()
 	err := p.choose(table(programs), *names, *which)
-	if err == nil && *millions > 0 {
+	switch {
+	case err != nil:
+	case flag.Arg(0) == bulkCommand:
+		err = runBulk(ctx, flag.Arg(1), flag.Arg(2), flag.Arg(3))
+	case *costs:
+		err = p.measureCosts(ctx, programs)
+	case *millions > 0:
 		err = p.measureMillions(ctx, programs.Keyval, *millions)
-	} else if err == nil {
+	default:
 		err = p.run(ctx)
 	}
 	stop()

@@ -44,7 +44,7 @@ type Use struct {
 }
 
 // Programs holds the paths of the peers' executables.
-type Programs struct{ Keyval, Etcd string }
+type Programs struct{ Keyval, Etcd, Etcdctl string }
 
 // table returns all peers.
 func table(p Programs) []Peer {

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -62,6 +63,8 @@ func (b *podsBenchmark) measureWrites(ctx context.Context, c *cluster) ([]figure
 	if err != nil {
 		return nil, err
 	}
+	unmapped := servers.TrackUnmapped(c.Running[0].Process)
+	defer unmapped()
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -103,6 +106,7 @@ func (b *podsBenchmark) measureWrites(ctx context.Context, c *cluster) ([]figure
 		{1000 * ms(creating) / float64(b.pods), "CPU-µs/create", "CPU per creation, µs"},
 		{1000 * ms(updating) / float64(podPeriods*perPeriod), "CPU-µs/update", "CPU per update, µs"},
 		{c.peakMB(), "peak-MB", "peak memory, MB"},
+		{float64(unmapped()) / 1e6, "unmapped-MB", "the same without mapped files, MB"},
 	}, nil
 }
 

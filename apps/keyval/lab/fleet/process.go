@@ -127,12 +127,17 @@ func cpuIn(stat string) time.Duration {
 
 // Memory returns the peak resident memory of a running process on Linux, in bytes, and 0
 // otherwise.
-func (p *Process) Memory() (bytes int64) {
+func (p *Process) Memory() int64 { return p.statusBytes("VmHWM:") }
+
+// UnmappedMemory is like [Process.Memory] for the current resident memory, without mapped files.
+func (p *Process) UnmappedMemory() int64 { return p.statusBytes("RssAnon:") }
+
+func (p *Process) statusBytes(field string) (bytes int64) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
 		return 0
 	}
-	_, most, _ := strings.Cut(string(status), "VmHWM:")
+	_, most, _ := strings.Cut(string(status), field)
 	_, _ = fmt.Sscan(most, &bytes) // 0 if it is not there
 	return bytes << 10
 }

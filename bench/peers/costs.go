@@ -1,0 +1,208 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
+)
+
+const (
+	bulkKeys   = 200_000
+	bulkBatch  = 100 // keys per transaction
+	bulkPrefix = "k/"
+
+	largeValues = 40 // of 1 MiB each
+	commandRuns = 20
+
+	// Each of textWriters writes its own copy of textFiles files, textVersions times.
+	textWriters, textFiles, textVersions = 100, 350, 3
+)
+
+// costs measures memory and the CPU time of bulk calls, on a single node. Each store is used through its
+// own Go client and its own command.
+type costs struct {
+	Programs
+	peer  string
+	dir   string
+	texts [][]byte
+}
+
+func (p plan) measureCosts(ctx context.Context, programs Programs) error {
+	texts, err := readTexts(ctx)
+	if err != nil {
+		return err
+	}
+	for round := range p.rounds {
+		for _, peer := range []string{"etcd", "keyval"} {
+			fmt.Fprintf(os.Stderr, "%s, round %d of %d\n", peer, round+1, p.rounds)
+			c := costs{programs, peer, p.dir, texts}
+			for _, measure := range []func(context.Context, *servers.Cluster, bulkClient) error{c.memory, c.transactions, c.bulk} {
+				if err := c.onNewNode(ctx, measure); err != nil {
+					return fmt.Errorf("%s: %w", peer, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// readTexts returns small source files of the Go toolchain. Like configuration files, they are text that people
+// wrote, and too short to compress well.
+func readTexts(ctx context.Context) (texts [][]byte, err error) {
+	root, err := exec.CommandContext(ctx, "go", "env", "GOROOT").Output()
+	if err != nil {
+		return nil, fmt.Errorf("go env GOROOT: %w", err)
+	}
+	source := os.DirFS(filepath.Join(string(bytes.TrimSpace(root)), "src"))
+	err = fs.WalkDir(source, ".", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(name) != ".go" || len(texts) == textFiles {
+			return err
+		}
+		if text, err := fs.ReadFile(source, name); err == nil && len(text) <= 4<<10 {
+			texts = append(texts, text)
+		}
+		return nil
+	})
+	return texts, err
+}
+
+// onNewNode calls measure with a node that was started with etcd's flags. Both stores then keep all versions.
+func (c costs) onNewNode(ctx context.Context, measure func(context.Context, *servers.Cluster, bulkClient) error) (err error) {
+	node := new(servers.Cluster)
+	if node.Dir, err = os.MkdirTemp(c.dir, "keyval-costs-"); err != nil {
+		return err
+	}
+	defer func() {
+		node.Kill()
+		err = errors.Join(err, os.RemoveAll(node.Dir))
+	}()
+	command := []string{c.Etcd}
+	if c.peer == "keyval" {
+		command = []string{c.Keyval, "etcd"}
+	}
+	if err := node.Open(ctx, 1, command...); err != nil {
+		return err
+	}
+	client, err := dialBulk(c.peer, node.Addr(0))
+	if err != nil {
+		return err
+	}
+	defer client.close()
+	return measure(ctx, node, client)
+}
+
+func (c costs) report(what string, value float64, unit string) {
+	fmt.Printf("BenchmarkCosts/what=%s/peer=%s\t1\t%.4g %s\n", what, c.peer, value, unit)
+}
+
+func (c costs) reportCPU(what string, d time.Duration) { c.report(what, us(d)/1000, "CPU-ms") }
+
+// memory measures the node's peak memory while it stores small text files.
+func (c costs) memory(ctx context.Context, node *servers.Cluster, client bulkClient) error {
+	process := node.Running[0]
+	unmapped := servers.TrackUnmapped(process.Process)
+	errs := make([]error, textWriters)
+	var writing sync.WaitGroup
+	for w := range textWriters {
+		writing.Go(func() {
+			for i := 0; i < textVersions*len(c.texts) && errs[w] == nil; i++ {
+				value := fmt.Appendf(slices.Clip(c.texts[i%len(c.texts)]), "// %d\n", rand.Uint64())
+				errs[w] = client.put(ctx, fmt.Sprintf("config/%03d/%03d", w, i%len(c.texts)), value)
+			}
+		})
+	}
+	writing.Wait()
+	c.report("texts", float64(textWriters*textVersions*len(slices.Concat(c.texts...)))/1e6, "data-MB")
+	c.report("texts", float64(unmapped())/1e6, "unmapped-MB")
+	c.report("texts", float64(process.Memory())/1e6, "peak-MB")
+	c.reportCPU("texts", process.CPU())
+	return errors.Join(errs...)
+}
+
+// transactions measures the node's CPU time for transactions that each put 1 MiB.
+func (c costs) transactions(ctx context.Context, node *servers.Cluster, client bulkClient) error {
+	text, noise := slices.Concat(c.texts...), rand.NewChaCha8([32]byte{})
+	for _, kind := range []string{"random", "text"} {
+		before := node.Running[0].CPU()
+		for i := range largeValues {
+			value := make([]byte, 1<<20)
+			if kind == "random" {
+				_, _ = noise.Read(value) // never fails
+			} else {
+				value = bytes.ToValidUTF8(bytes.Repeat(text, 1+2<<20/len(text))[i:][:1<<20], nil)
+			}
+			if err := client.txn(ctx, []string{fmt.Sprint(kind, i)}, value); err != nil {
+				return err
+			}
+		}
+		c.reportCPU("txn-"+kind, node.Running[0].CPU()-before)
+	}
+	return nil
+}
+
+// bulk measures the CPU time of clients and commands that read many small keys, or one.
+func (c costs) bulk(ctx context.Context, node *servers.Cluster, client bulkClient) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if err := fillBulk(ctx, client); err != nil {
+		return err
+	}
+	for _, call := range []string{"watch", "list"} {
+		if err := c.run(ctx, node, call, 1, self, bulkCommand, c.peer, node.Addr(0), call); err != nil {
+			return err
+		}
+	}
+	program := map[string]string{"etcd": c.Etcdctl, "keyval": c.Keyval}[c.peer]
+	if err := c.run(ctx, node, "get", commandRuns, program, "get", "--endpoints", node.Addr(0), bulkKey(0)); err != nil || c.peer == "etcd" {
+		return err
+	}
+	if err := fillBulk(ctx, client); err != nil {
+		return err
+	}
+	return c.run(ctx, node, "history", 1, program, "history", "-endpoints", node.Addr(0), "-prefix", bulkPrefix)
+}
+
+func bulkKey(i int) string { return fmt.Sprintf("%s%014d", bulkPrefix, i) }
+
+func fillBulk(ctx context.Context, client bulkClient) error {
+	keys := make([]string, bulkBatch)
+	for from := 0; from < bulkKeys; from += bulkBatch {
+		for i := range keys {
+			keys[i] = bulkKey(from + i)
+		}
+		if err := client.txn(ctx, keys, fmt.Appendf(nil, "%016x%016x", rand.Uint64(), rand.Uint64())); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// run reports the mean CPU time of a program, and that of the node meanwhile.
+func (c costs) run(ctx context.Context, node *servers.Cluster, what string, runs time.Duration, program string, args ...string) error {
+	var used time.Duration
+	before := node.Running[0].CPU()
+	for range runs {
+		var stderr bytes.Buffer
+		cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // the user chose the program
+		if cmd.Stderr = &stderr; cmd.Run() != nil {
+			return fmt.Errorf("%s failed: %s", cmd, &stderr)
+		}
+		used += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	}
+	c.reportCPU(what, used/runs)
+	c.reportCPU(what+"-node", (node.Running[0].CPU()-before)/runs)
+	return nil
+}
