@@ -195,7 +195,7 @@ func (w workload) checkState(c *cluster, r *recording) error {
 			return fmt.Errorf("wait for node %d to apply all writes: %w", i, err)
 		}
 		for k, n := range newest {
-			if got := m.Get(key(k)); got.ModRevision != r.acks[n].revision || !bytes.Equal(got.Value, c.text(n)) {
+			if got := m.Get(key(k)); got.ModRevision != r.acks[n].revision || !bytes.Equal(got.Value.Bytes(), c.text(n)) {
 				return fmt.Errorf("node %d lacks the value of %s that was acknowledged at revision %d", i, key(k), r.acks[n].revision)
 			}
 		}

@@ -65,7 +65,7 @@ func TestRestoreBackup(t *testing.T) {
 			}
 			s = follow(t, s, all[len(all)-1]) // whose answer was lost
 			page, err := s.List(Query{})
-			if err != nil || len(page.Items) != 4 || string(page.Items[0].Value) != "1" || s.Revision() <= before {
+			if err != nil || len(page.Items) != 4 || page.Items[0].Value.String() != "1" || s.Revision() <= before {
 				t.Errorf("it has %+v at revision %d, %v", page, s.Revision(), err)
 			}
 			if _, found := s.Member("node0"); !found || s.ClusterID() != "new" || s.Limits().Operations != 7 || len(s.Members()) != 1 {
@@ -348,7 +348,7 @@ func TestUploadLimit(t *testing.T) {
 	}
 }
 
-// The expanded size is close to the heap that the restored state takes, whatever it consists of.
+// The expanded size is close to the heap that the restored state takes, unless its values compress.
 func TestExpandedSize(t *testing.T) {
 	for _, test := range []struct {
 		name                string
@@ -361,13 +361,13 @@ func TestExpandedSize(t *testing.T) {
 		{"history", 10, 10_000, 1000, false},
 		{"leases", 10_000, 10_000, 1, true},
 	} {
-		s, value := New(), strings.Repeat("v", test.bytes)
+		s, value := New(), randomBytes(test.bytes)
 		for i := range test.writes {
 			var lease uint64
 			if test.leased {
 				lease = applyNewest(s, command.GrantLease(time.Hour)).ID
 			}
-			applyNewest(s, command.Write(command.PutLeased(fmt.Append(nil, "key/", i%test.keys), []byte(value), lease)))
+			applyNewest(s, command.Write(command.PutLeased(fmt.Append(nil, "key/", i%test.keys), value, lease)))
 		}
 		backup, footprint := snapshotOf(t, s), s.Footprint()
 		d, err := Describe(bytes.NewReader(backup))

@@ -45,7 +45,7 @@ func newIndexTree(e *entries) *indexTree {
 
 // size returns what a slot adds to the sums. If its record changes length while it is in a tree,
 // the caller must call resize.
-func (t *indexTree) size(s slot) uint64 { return uint64(len(t.entries.at(s).rec)) }
+func (t *indexTree) size(s slot) uint64 { return uint64(t.entries.at(s).rec.size()) }
 
 // insert adds a slot whose key is not yet in the tree.
 func (t *indexTree) insert(s slot) {

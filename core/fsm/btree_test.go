@@ -19,7 +19,7 @@ func TestOrderedCut(t *testing.T) {
 			for range 12_000 >> (cuts % 8) {
 				if k := key(); !want[k] {
 					want[k] = true
-					o.insert(entries.add(newRecord([]byte(k), fields{create: 1, mod: 1, version: 1, value: "12345678"[:random.IntN(9)]})))
+					o.insert(entries.add(newRecord([]byte(k), fields{create: 1, mod: 1, version: 1, value: ValueOf(make([]byte, random.IntN(9)))})))
 				}
 			}
 			r := Range{key(), key()}

@@ -154,8 +154,8 @@ func (s *State) settle(b *bulk, budget int) (left int) {
 				b.from = rec.key()
 				return false
 			}
-			budget -= 1 + len(rec)/1024 // hashing 1 KiB costs about as much as a key
-			is, was := xxhash.Sum64(b.tombstoneFor(rec)), xxhash.Sum64String(string(rec))
+			budget -= 1 + rec.size()/1024 // hashing 1 KiB costs about as much as a key
+			is, was := xxhash.Sum64(b.tombstoneFor(rec)), rec.sum()
 			b.records += was
 			b.changes += changeSum(is, was)
 			s.space.table.remove(at)

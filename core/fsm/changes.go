@@ -145,7 +145,7 @@ func (r *changeReader) lastBefore(first, end uint64) uint64 {
 		return 0
 	}
 	for n := end - 1; n >= first; n-- {
-		if rec := r.log.change(n).rec; rec == "" || r.Contains(rec.key()) {
+		if rec := r.log.change(n).rec; rec.empty() || r.Contains(rec.key()) {
 			return n
 		}
 	}
@@ -175,7 +175,7 @@ func (r *changeReader) readRevision(revision, start, end uint64) (done, known bo
 		start, skip = r.log.within(f.at, end)
 	}
 	for n := start; n < end && !done; n, skip = n+1, 0 {
-		if c := r.log.change(n); c.rec != "" {
+		if c := r.log.change(n); !c.rec.empty() {
 			done = !f.add(c)
 			continue
 		}
@@ -216,7 +216,7 @@ func (r *changeReader) newChange(key string, st stamp, before record) Change {
 
 // optional converts a live record, or returns nil for the empty one.
 func (r record) optional() *KeyValue {
-	if r == "" {
+	if r.empty() {
 		return nil
 	}
 	return new(r.keyValue())
@@ -265,7 +265,7 @@ func (r *changeReader) readJournal() {
 // orphan returns an edit for the current version of a single key, if the change that wrote it is no
 // longer kept. The history of an existing key is thus never empty.
 func (r *changeReader) orphan(edits []*edit, upTo uint64) *edit {
-	if r.current == "" || !r.current.live() {
+	if r.current.empty() || !r.current.live() {
 		return nil
 	}
 	mod := r.current.mod()

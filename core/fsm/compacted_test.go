@@ -38,7 +38,7 @@ func testCompactedVersions(t *testing.T, compact func(revision uint64) *pb.Comma
 		for _, c := range s.Changes(ChangeQuery{Range: Single("a"), Start: ChangeCursor{Revision: s.Revision()}, HideCompacted: hide}).Changes {
 			for _, kv := range []*KeyValue{c.After, c.Before} {
 				if kv != nil {
-					all = append(all, string(kv.Value))
+					all = append(all, kv.Value.String())
 				}
 			}
 		}

@@ -7,8 +7,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/forkbikash/keyval/core/access"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
@@ -140,14 +138,14 @@ func (c *Composer) Add(kv KeyValue) error {
 	switch {
 	case kv.Key <= c.last || c.keys.kind != blockKeys:
 		return fmt.Errorf("key %q is out of order", kv.Key)
-	case len(kv.Key) > maxKey || len(kv.Value) > maxValue:
-		return fmt.Errorf("%w: key %.64q is %d bytes with a value of %d bytes; the limits are %d and %d", ErrTooLarge, kv.Key, len(kv.Key), len(kv.Value), maxKey, maxValue)
+	case len(kv.Key) > maxKey || kv.Value.Len() > maxValue:
+		return fmt.Errorf("%w: key %.64q is %d bytes with a value of %d bytes; the limits are %d and %d", ErrTooLarge, kv.Key, len(kv.Key), kv.Value.Len(), maxKey, maxValue)
 	case kv.CreateRevision == 0 || kv.CreateRevision > kv.ModRevision || kv.ModRevision > c.state.history.oldest || kv.Version == 0:
 		return fmt.Errorf("key %q has impossible revisions", kv.Key)
 	}
 	c.attach(kv.Lease, 1)
 	rec := kv.record()
-	c.state.countLive(rec, xxhash.Sum64String(string(rec)))
+	c.state.countLive(rec, rec.sum())
 	c.last = rec.key()
 	return c.keys.write(rec)
 }
@@ -176,20 +174,20 @@ func (c *Composer) Change(revision uint64, before, after *KeyValue) error {
 	var was uint64
 	if before != nil {
 		old, rec = before.record(), newTombstone(before.Key, revision)
-		was = xxhash.Sum64String(string(old))
-		s.keys, s.size, s.sum = s.keys-1, s.size-keyBytes-uint64(len(old)), s.sum-was
+		was = old.sum()
+		s.keys, s.size, s.sum = s.keys-1, s.size-keyBytes-uint64(old.size()), s.sum-was
 		c.attach(before.Lease, -1)
 	}
 	if after != nil {
 		rec = after.record()
 		c.attach(after.Lease, 1)
 	}
-	is := xxhash.Sum64String(string(rec))
+	is := rec.sum()
 	if after != nil {
 		s.countLive(rec, is)
 	}
 	c.changed = revision
-	s.history.add(change{revision: revision}, changeBytes+uint64(len(old)), changeSum(is, was)) // only its sums are needed
+	s.history.add(change{revision: revision}, changeBytes+uint64(old.size()), changeSum(is, was)) // only its sums are needed
 	return c.keys.write(rec)
 }
 

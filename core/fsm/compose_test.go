@@ -45,8 +45,8 @@ func TestComposeOriginWithHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a1 := &KeyValue{Key: "a", Value: []byte("1"), CreateRevision: 2, ModRevision: 2, Version: 1, Lease: 9} // of a lease that has ended
-	a2 := &KeyValue{Key: "a", Value: []byte("2"), CreateRevision: 2, ModRevision: 11, Version: 2}
+	a1 := &KeyValue{Key: "a", Value: ValueOf([]byte("1")), CreateRevision: 2, ModRevision: 2, Version: 1, Lease: 9} // of a lease that has ended
+	a2 := &KeyValue{Key: "a", Value: ValueOf([]byte("2")), CreateRevision: 2, ModRevision: 11, Version: 2}
 	b := &KeyValue{Key: "b", CreateRevision: 11, ModRevision: 11, Version: 1}
 	if err := errors.Join(c.Add(*a1), c.Change(11, a1, a2), c.Change(11, nil, b)); err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestComposeOriginWithHistory(t *testing.T) {
 		page, err := s.List(Query{Revision: revision})
 		got := ""
 		for _, kv := range page.Items {
-			got += kv.Key + "=" + string(kv.Value) + " "
+			got += kv.Key + "=" + kv.Value.String() + " "
 		}
 		if got != want || err != nil {
 			t.Errorf("revision %d: got %q, %v, want %q", revision, got, err, want)

@@ -39,7 +39,7 @@ func TestReadersDuringWrites(t *testing.T) {
 	last := uint64(0)
 	beside(func() error {
 		kv, revision, found := s.Get([]byte("left"))
-		if revision < last || found && (kv.ModRevision > revision || string(kv.Value) != fmt.Sprint(kv.ModRevision)) {
+		if revision < last || found && (kv.ModRevision > revision || kv.Value.String() != fmt.Sprint(kv.ModRevision)) {
 			return fmt.Errorf("%+v at revision %d, after %d", kv, revision, last)
 		}
 		last = revision
@@ -88,7 +88,7 @@ func checkEvents(s *State, at Position) (Position, error) {
 		return Position{Revision: compacted.Oldest}, nil
 	}
 	for _, e := range events {
-		if at.Revision++; e.ModRevision != at.Revision || string(e.Value) != fmt.Sprint(e.ModRevision) {
+		if at.Revision++; e.ModRevision != at.Revision || e.Value.String() != fmt.Sprint(e.ModRevision) {
 			return at, fmt.Errorf("behind revision %d comes %+v", at.Revision-1, e)
 		}
 	}
@@ -120,7 +120,7 @@ func checkPage(s *State) error {
 			return nil
 		}
 		for _, kv := range page.Items {
-			if len(page.Items) != 2 || string(kv.Value) != fmt.Sprint(page.Revision) {
+			if len(page.Items) != 2 || kv.Value.String() != fmt.Sprint(page.Revision) {
 				return fmt.Errorf("at revision %d there is %+v, %w", page.Revision, page.Items, err)
 			}
 		}
@@ -138,7 +138,7 @@ func checkKept(s *State) error {
 	defer s.Release(revision)
 	for range 100 {
 		page, err := s.List(Query{Range: Range{From: "left"}, Revision: revision})
-		if err != nil || revision > 0 && (len(page.Items) != 2 || string(page.Items[0].Value) != fmt.Sprint(revision) || string(page.Items[1].Value) != fmt.Sprint(revision)) {
+		if err != nil || revision > 0 && (len(page.Items) != 2 || page.Items[0].Value.String() != fmt.Sprint(revision) || page.Items[1].Value.String() != fmt.Sprint(revision)) {
 			return fmt.Errorf("revision %d, which is kept, has %+v, %w", revision, page.Items, err)
 		}
 	}
@@ -158,7 +158,7 @@ func checkPinned(s *State) error {
 	}
 	left, revision, _ := restored.Get([]byte("left"))
 	right, _, _ := restored.Get([]byte("right"))
-	if !bytes.Equal(left.Value, right.Value) || left.ModRevision != revision {
+	if !bytes.Equal(left.Value.Bytes(), right.Value.Bytes()) || left.ModRevision != revision {
 		return fmt.Errorf("at revision %d, left is %+v and right %+v", revision, left, right)
 	}
 	if got, want := restored.Summary(), sn.Summary(); got != want {

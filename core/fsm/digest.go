@@ -28,7 +28,7 @@ func (k keyMessage) digest() KeyDigest {
 	if k.version == 0 {
 		return KeyDigest{Key: string(k.key)}
 	}
-	return KeyDigest{string(k.key), keyBytes + int64(recordLen(k.key, k.fields)), maphash.String(digestSeed, k.value)}
+	return KeyDigest{string(k.key), keyBytes + int64(headLen(k.key, k.fields)+k.value.Len()), maphash.Bytes(digestSeed, k.value.Bytes())}
 }
 
 // DigestKeys calls visit for each key that a snapshot would restore, in ascending order, and returns the

@@ -19,7 +19,7 @@ func checkDigests(t rapid.TB, snapshot []byte, s *State) {
 	keys := uint64(0)
 	size, err := DigestKeys(opener(snapshot), func(k KeyDigest) error {
 		keys++
-		if kv, _, found := s.Get([]byte(k.Key)); !found || !k.HasValue(kv.Value) || k.HasValue(append([]byte("x"), kv.Value...)) {
+		if kv, _, found := s.Get([]byte(k.Key)); !found || !k.HasValue(kv.Value.Bytes()) || k.HasValue(append([]byte("x"), kv.Value.Bytes()...)) {
 			t.Fatalf("the digest of %q does not match %+v", k.Key, kv)
 		}
 		return nil

@@ -140,9 +140,10 @@
 // and consistent snapshots during writes. A map is unordered and must be copied under the lock for
 // a snapshot, and a persistent tree copies a path in every batch. The state therefore has four parts:
 //
-//   - A record is one version of a key, with the key and its revisions, in one immutable string. It
-//     is one allocation without pointers, which readers get without copying and the checksum
-//     hashes.
+//   - A record is one version of a key, with the key and its revisions, in one immutable allocation
+//     without pointers, which readers get without copying and the checksum hashes. A large [Value]
+//     is compressed when its record is created, on its own: a record is shared and read without a
+//     lock, so it cannot be replaced later, and a delta or a dictionary would outlive a purge.
 //   - A hash index finds a key's entry, in eight bytes that the garbage collector does not scan. It
 //     is extendible and splits one small segment at a time, so no write pays to grow the whole
 //     table. All keys of a log entry are prefetched through it, which makes updates of a large

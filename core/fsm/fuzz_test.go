@@ -13,7 +13,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add([]byte(snapshotMagic))
 	f.Add(snapshotOf(f, New()))
 	f.Add(snapshotOf(f, smallState(f)))
-	f.Add(appendKey(nil, newRecord([]byte("key"), fields{create: 1, mod: 1, version: 1, value: "value"})))
+	f.Add(appendKey(nil, newRecord([]byte("key"), fields{create: 1, mod: 1, version: 1, value: ValueOf([]byte("value"))})))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		restoreAny(t, b)
 		var framed bytes.Buffer

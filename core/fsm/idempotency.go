@@ -346,10 +346,10 @@ func (s *State) encodeResult(r *Result) string {
 func valuesIn(steps []StepResult) (size int) {
 	for i := range steps {
 		step := &steps[i]
-		size += len(step.KeyValue.Value) + valuesIn(step.Steps)
+		size += step.KeyValue.Value.Len() + valuesIn(step.Steps)
 		for _, all := range [][]KeyValue{step.Previous, step.Items} {
 			for _, kv := range all {
-				size += len(kv.Value)
+				size += kv.Value.Len()
 			}
 		}
 	}
@@ -412,8 +412,8 @@ func appendItems(b []byte, field protowire.Number, items []KeyValue, withValues 
 
 // appendRead appends a key that was read. If it omits the value, it returns the value's hash.
 func appendRead(b []byte, kv KeyValue, withValues bool) (_ []byte, hash uint64) {
-	if !withValues && len(kv.Value) > 0 {
-		hash, kv.Value = xxhash.Sum64(kv.Value), nil
+	if !withValues && kv.Value.Len() > 0 {
+		hash, kv.Value = kv.Value.hash(), Value{}
 	}
 	return appendKey(b, kv.record()), hash
 }
@@ -497,5 +497,5 @@ func (s *State) lookUpValue(kv *KeyValue, hash uint64) bool {
 		return false
 	}
 	kv.Value = rec.keyValue().Value
-	return xxhash.Sum64(kv.Value) == hash
+	return kv.Value.hash() == hash
 }

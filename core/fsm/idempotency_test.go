@@ -38,7 +38,7 @@ func TestRepeatedRequestsAreAppliedOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			applyAll(t, s, command.Write(command.Put([]byte("counter"), []byte("I"))))
 			first := applyOne(s, c())
-			if first.Err != nil || !first.Succeeded || first.Repeated || string(first.Steps[1].KeyValue.Value) != "II" {
+			if first.Err != nil || !first.Succeeded || first.Repeated || first.Steps[1].KeyValue.Value.String() != "II" {
 				t.Fatalf("the first time it gave %+v", first)
 			}
 			applyAll(t, s, command.Write(command.Put([]byte("counter"), []byte("I"))))
@@ -50,7 +50,7 @@ func TestRepeatedRequestsAreAppliedOnce(t *testing.T) {
 			if again.Repeated = false; sameResult(again, first) != nil {
 				t.Errorf("the second time it gave %+v, want %+v", again, first)
 			}
-			if kv, _, _ := s.Get([]byte("counter")); string(kv.Value) != "I" {
+			if kv, _, _ := s.Get([]byte("counter")); kv.Value.String() != "I" {
 				t.Errorf("the counter is %q: the request was applied again", kv.Value)
 			}
 			other := c()
@@ -137,7 +137,7 @@ func TestLargestSessionMakesRoom(t *testing.T) {
 // The hand-written encoding of results matches the schema's.
 func TestResultEncodingMatchesSchema(t *testing.T) {
 	want := Result{Revision: 300, Deleted: 2, ID: 5, Succeeded: true, Steps: []StepResult{
-		{Deleted: 2}, {}, {Found: true, KeyValue: KeyValue{Key: "k", Value: []byte("v"), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}},
+		{Deleted: 2}, {}, {Found: true, KeyValue: KeyValue{Key: "k", Value: ValueOf([]byte("v")), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: 4}},
 	}}
 	encoded := encodeResult(&want, true)
 	var m snapshotpb.Result
@@ -218,7 +218,7 @@ func TestLargeAnswersAreRememberedWithoutTheirValues(t *testing.T) {
 	inSession := func(i int) *pb.Command { return command.InSession(read(i), session, uint64(i+1), 0) }
 	for i := range 20 {
 		for _, c := range []*pb.Command{byKey(i), inSession(i)} {
-			if r := applyNewest(s, c); r.Err != nil || !bytes.Equal(r.Steps[0].KeyValue.Value, large) {
+			if r := applyNewest(s, c); r.Err != nil || !bytes.Equal(r.Steps[0].KeyValue.Value.Bytes(), large) {
 				t.Fatalf("a read gave %d steps, %v", len(r.Steps), r.Err)
 			}
 		}
@@ -230,7 +230,7 @@ func TestLargeAnswersAreRememberedWithoutTheirValues(t *testing.T) {
 	s = restored(t, s)
 	for _, c := range []*pb.Command{byKey(3), inSession(3)} {
 		r := applyNewest(s, c)
-		if r.Err != nil || !r.Repeated || !bytes.Equal(r.Steps[0].KeyValue.Value, large) || string(r.Steps[1].KeyValue.Value) != "s" || r.Steps[2].Found {
+		if r.Err != nil || !r.Repeated || !bytes.Equal(r.Steps[0].KeyValue.Value.Bytes(), large) || r.Steps[1].KeyValue.Value.String() != "s" || r.Steps[2].Found {
 			t.Errorf("repeated, a read gave %d steps, %v", len(r.Steps), r.Err)
 		}
 	}
@@ -248,7 +248,7 @@ func TestValueBetweenTwoWritesIsNotMistaken(t *testing.T) {
 		command.Do(command.Put(key, bytes.Repeat([]byte("a"), 200))), command.Get(key), command.Do(command.Delete(key)),
 		command.Do(command.Put(key, bytes.Repeat([]byte("b"), 200))),
 	}, nil), []byte("request"), 0)
-	if r := applyNewest(s, c); r.Err != nil || r.Steps[1].KeyValue.Value[0] != 'a' {
+	if r := applyNewest(s, c); r.Err != nil || r.Steps[1].KeyValue.Value.Bytes()[0] != 'a' {
 		t.Fatalf("the transaction gave %+v", r)
 	}
 	if r := applyNewest(s, c); !errors.Is(r.Err, ErrAnswerGone) {

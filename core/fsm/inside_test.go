@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
 	"pgregory.net/rapid"
 )
 
@@ -23,7 +22,7 @@ func checkInside(t rapid.TB, s *State) {
 				t.Fatalf("%q is listed with the wrong ones: it is live: %v", rec.key(), rec.live())
 			}
 			if listed++; live {
-				sum += xxhash.Sum64String(string(rec))
+				sum += rec.sum()
 			} else if !s.remembered(at) {
 				t.Fatalf("%q is an unneeded tombstone", rec.key())
 			}
@@ -35,7 +34,7 @@ func checkInside(t rapid.TB, s *State) {
 	for _, b := range slices.Concat(s.dropped, s.history.bulks) {
 		for at := range checkBulk(t, s, b) {
 			if listed++; !b.done {
-				sum += xxhash.Sum64String(string(s.space.entry(at).rec))
+				sum += s.space.entry(at).rec.sum()
 			}
 		}
 	}
@@ -135,19 +134,19 @@ func checkLog(t rapid.TB, s *State) {
 			t.Fatalf("change %d is of revision %d, behind %d", n, c.revision, revision)
 		}
 		revision = max(revision, c.revision)
-		if c.rec == "" {
+		if c.rec.empty() {
 			if b := h.bulk(n); b.number != n || b.revision != c.revision {
 				t.Fatalf("change %d of revision %d is the deletion %+v", n, c.revision, b)
 			}
 			continue
 		}
-		if last := newest[c.at]; last > 0 && (n-uint64(c.back) != last || !h.change(last).deleted && h.change(last).rec != c.old) {
+		if last := newest[c.at]; last > 0 && (n-uint64(c.back) != last || !h.change(last).deleted && h.change(last).rec.data != c.old.data) {
 			t.Fatalf("change %d follows %d of %q, not %d", n, n-uint64(c.back), c.rec.key(), last)
 		}
 		newest[c.at] = n
 	}
 	for at, n := range newest {
-		if e := s.space.entry(at); e.last != n || e.rec != h.change(n).rec {
+		if e := s.space.entry(at); e.last != n || e.rec.data != h.change(n).rec.data {
 			t.Fatalf("change %d is the newest of %q, but its entry has %d", n, e.rec.key(), e.last)
 		}
 	}

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -68,14 +67,21 @@ type edit struct {
 	ends bool
 }
 
-func (e *edit) key() string { return cmp.Or(e.after, e.before).key() }
+func (e *edit) key() string {
+	if e.after.empty() {
+		return e.before.key()
+	}
+	return e.after.key()
+}
 
-func (e *edit) bytes() uint64 { return editBytes + uint64(len(e.before)+len(e.after)) + e.note.bytes() }
+func (e *edit) bytes() uint64 {
+	return editBytes + uint64(e.before.size()+e.after.size()) + e.note.bytes()
+}
 
 // hash leaves out the contents of the versions. The checksum covered them while they were in the
 // history.
 func (e *edit) hash(c class) uint64 {
-	return mix(e.stamp.hash()+uint64(c), uint64(len(e.before))<<32|uint64(len(e.after)))
+	return mix(e.stamp.hash()+uint64(c), uint64(e.before.size())<<32|uint64(e.after.size()))
 }
 
 // journalLast adds the newest change of the history to the journal.
@@ -84,7 +90,7 @@ func (s *State) journalLast() {
 		return
 	}
 	if c := s.history.change(s.history.next - 1); c.deleted {
-		s.journalChange(c.old, "", c.revision)
+		s.journalChange(c.old, record{}, c.revision)
 	} else {
 		s.journalChange(c.old, c.rec, c.revision)
 	}
@@ -102,7 +108,7 @@ func (s *State) journalRange(r Range, n int, revision uint64) {
 	default:
 		s.journaled += n
 		s.eachLive(r, func(rec record) bool {
-			s.journalChange(rec, "", revision)
+			s.journalChange(rec, record{}, revision)
 			return true
 		})
 	}
@@ -111,15 +117,15 @@ func (s *State) journalRange(r Range, n int, revision uint64) {
 // journalChange leaves out a key with a lease, because a revert does too.
 func (s *State) journalChange(before, after record, revision uint64) {
 	e, c := edit{stamp{revision, s.clock.now, s.note}, before, after, !after.permanent()}, classCreated
-	if before != "" {
+	if !before.empty() {
 		f := before.fields()
 		if f.lease != 0 && e.ends {
-			if after == "" {
+			if after.empty() {
 				s.leaseEnded(1, func(int) string { return before.key() }, revision)
 			}
 			return
 		}
-		c = s.clock.classify(&f, after == "")
+		c = s.clock.classify(&f, after.empty())
 	} else if e.ends {
 		return
 	}
@@ -128,7 +134,7 @@ func (s *State) journalChange(before, after record, revision uint64) {
 }
 
 // permanent reports whether r is a version without a lease.
-func (r record) permanent() bool { return r != "" && r.fields().lease == 0 }
+func (r record) permanent() bool { return !r.empty() && r.fields().lease == 0 }
 
 // classify returns the class of a change that replaces or deletes a version.
 func (c *clock) classify(old *fields, deleted bool) class {

@@ -110,7 +110,7 @@ func TestSnapshotSharesVersions(t *testing.T) {
 		if n := bytes.Count(uncompressed(t, s.State), []byte(value)); n != 1 {
 			t.Errorf("with a history of %d, the snapshot has the value %d times, want once", history, n)
 		}
-		if got := allChanges(restored(t, s.State), Single("key"), 0); len(got) != 1 || string(got[0].After.Value) != value {
+		if got := allChanges(restored(t, s.State), Single("key"), 0); len(got) != 1 || got[0].After.Value.String() != value {
 			t.Errorf("with a history of %d, the restored changes are %+v", history, got)
 		}
 	}
@@ -173,7 +173,7 @@ func TestHistoryBeginsAtTheUpgrade(t *testing.T) {
 		t.Error("a revert to a revision before the upgrade was not rejected")
 	}
 	s.must(s.revertTo(Range{}, epoch.Add(time.Minute)))
-	if kv, _, _ := s.Get([]byte("k")); string(kv.Value) != "old" {
+	if kv, _, _ := s.Get([]byte("k")); kv.Value.String() != "old" {
 		t.Errorf("after a revert to the upgrade, the value is %q, want old", kv.Value)
 	}
 }
@@ -199,7 +199,7 @@ func TestBusyKeysDoNotEvictASetting(t *testing.T) {
 	}
 	for month := range 4 {
 		s.must(s.revertTo(Prefix("config/"), epoch.Add(time.Duration(month*30+15)*24*time.Hour)))
-		if kv, _, _ := s.Get([]byte("config/pool")); string(kv.Value) != fmt.Sprint(month) {
+		if kv, _, _ := s.Get([]byte("config/pool")); kv.Value.String() != fmt.Sprint(month) {
 			t.Errorf("in month %d the setting was %q", month, kv.Value)
 		}
 	}
@@ -280,7 +280,7 @@ func TestPurgeLeavesNothingInSnapshots(t *testing.T) {
 	if got := len(allChanges(s.State, Single("other"), 0)); got != 2 {
 		t.Errorf("another key has %d changes, want 2", got)
 	}
-	if got := allChanges(s.State, Single("password"), 0); len(got) != 1 || string(got[0].After.Value) != "new" {
+	if got := allChanges(s.State, Single("password"), 0); len(got) != 1 || got[0].After.Value.String() != "new" {
 		t.Errorf("the purged key has the changes %+v, want only its current version", got)
 	}
 }
@@ -309,7 +309,7 @@ func TestBackupHasTheJournal(t *testing.T) {
 		t.Errorf("got the changes %+v at %v, want two at %v", got, s.Time(), epoch)
 	}
 	s.must(revertOf(Range{}, first, 0))
-	if kv, _, _ := s.Get([]byte("k")); string(kv.Value) != "1" {
+	if kv, _, _ := s.Get([]byte("k")); kv.Value.String() != "1" {
 		t.Errorf("after a revert, the value is %q, want 1", kv.Value)
 	}
 }

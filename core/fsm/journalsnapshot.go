@@ -34,8 +34,8 @@ func largeVersions(j *journal) writtenVersions {
 		for i := range j.classes[c].len {
 			e := j.classes[c].at(i)
 			for _, rec := range [...]record{e.before, e.after} {
-				if len(rec) >= minSharedBytes {
-					w[keyAt{rec.key(), rec.mod()}] = ""
+				if rec.size() >= minSharedBytes {
+					w[keyAt{rec.key(), rec.mod()}] = record{}
 				}
 			}
 		}
@@ -55,7 +55,7 @@ func (w writtenVersions) note(rec record) {
 
 // message returns either a version of the journal, or the revision that refers to it.
 func (w writtenVersions) message(rec record) (*snapshotpb.Version, uint64) {
-	if len(rec) >= minSharedBytes && w[keyAt{rec.key(), rec.mod()}] == rec {
+	if rec.size() >= minSharedBytes && w[keyAt{rec.key(), rec.mod()}].equal(rec) {
 		return nil, rec.mod()
 	}
 	return rec.message(), 0
@@ -233,7 +233,7 @@ func (rs *restorer) edit(m *snapshotpb.Change) error {
 	before, validBefore := rs.journalVersion(m.GetKey(), m.GetBefore(), m.GetBeforeRevision())
 	after, validAfter := rs.journalVersion(m.GetKey(), m.GetAfter(), m.GetAfterRevision())
 	e := edit{stamp: rs.stamp(m.GetStamp()), before: before, after: after}
-	if !validBefore || !validAfter || m.GetClass() >= uint32(classes) || e.before == "" && e.after == "" || len(m.GetKey()) == 0 {
+	if !validBefore || !validAfter || m.GetClass() >= uint32(classes) || e.before.empty() && e.after.empty() || len(m.GetKey()) == 0 {
 		return errJournal
 	}
 	c := class(m.GetClass()) //nolint:gosec // it is below classes
@@ -250,14 +250,14 @@ func (rs *restorer) edit(m *snapshotpb.Change) error {
 func (rs *restorer) journalVersion(key []byte, m *snapshotpb.Version, revision uint64) (rec record, valid bool) {
 	switch {
 	case m != nil:
-		return keyValueOf(&snapshotpb.Key{Key: key, Version: m}).record(), revision == 0
+		return newRecord(key, keyValueOf(&snapshotpb.Key{Version: m}).fields()), revision == 0
 	case revision == 0:
-		return "", true
+		return record{}, true
 	}
 	readable := max(revision, rs.history.oldest)
 	at, found := rs.findAt(key, readable)
 	if !found || !rs.since(version9) {
-		return "", false
+		return record{}, false
 	}
 	rec, live := rs.versionAt(at, readable)
 	return rec, live && rec.mod() == revision

@@ -57,7 +57,7 @@ func (w *world) expect(s *timed, known, unknown []string) {
 			case errors.As(failed, new(*RestoredError)), errors.As(failed, new(*BeforeHistoryError)):
 				got[i] = "unknown"
 			case failed == nil && len(page.Items) == 1 && page.Items[0].Then != nil:
-				got[i] = string(page.Items[0].Then.Value)
+				got[i] = page.Items[0].Then.Value.String()
 			}
 		}
 		return got

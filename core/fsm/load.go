@@ -3,8 +3,6 @@ package fsm
 import (
 	"bytes"
 	"sync"
-
-	"github.com/cespare/xxhash/v2"
 )
 
 const (
@@ -115,7 +113,7 @@ func (b *batch) decode(t *table, d donor) {
 		first := len(b.keys)
 		block.invalid = eachKey(raw[from:], func(k keyMessage) error {
 			rec := d.record(k.key, k.fields)
-			b.keys = append(b.keys, loadedKey{rec, xxhash.Sum64String(string(rec)), t.hash(k.key)})
+			b.keys = append(b.keys, loadedKey{rec, rec.sum(), t.hash(k.key)})
 			return nil
 		})
 		b.raw, block.keys = raw[:from], b.keys[first:]

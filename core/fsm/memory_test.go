@@ -8,7 +8,6 @@ import (
 	"runtime"
 	"testing"
 	"time"
-	"unsafe"
 	"weak"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -18,7 +17,7 @@ import (
 // addressOf returns the memory of a key's newest record.
 func (s *State) addressOf(key string) *byte {
 	rec, _ := s.newest([]byte(key))
-	return unsafe.StringData(string(rec))
+	return (*byte)(rec.data)
 }
 
 func TestNewStateSharesEqualRecords(t *testing.T) {

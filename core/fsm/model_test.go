@@ -269,7 +269,7 @@ func (r *modelRun) mutate(mu *pb.Mutation, step *StepResult) {
 		kept := command.PutLeased(mu.GetKey(), mu.GetPut(), mu.GetLease())
 		kept.Previous = mu.GetPrevious()
 		if mu.GetKeepValue() {
-			kept.Action = &pb.Mutation_Put{Put: was.Value}
+			kept.Action = &pb.Mutation_Put{Put: was.Value.Bytes()}
 		}
 		if mu.GetKeepLease() {
 			kept.Lease = was.Lease
@@ -306,7 +306,7 @@ func (r *modelRun) scan(q *pb.Scan, step *StepResult) {
 	for _, key := range in {
 		kv := keys[key]
 		if q.GetKeysOnly() {
-			kv.Value = nil
+			kv.Value = Value{}
 		}
 		step.Items = append(step.Items, kv)
 	}
@@ -322,7 +322,7 @@ func (m *model) admits(branch []*pb.Operation) error {
 	size, growth := m.size(), 0
 	after := map[string]int{}
 	for key, kv := range m.keys {
-		after[key] = keyBytes + len(key) + len(kv.Value)
+		after[key] = keyBytes + len(key) + kv.Value.Len()
 	}
 	for _, o := range branch {
 		mu := o.GetMutation()
@@ -354,7 +354,7 @@ func (m *model) size() int {
 }
 
 func recordSize(kv KeyValue) int {
-	return len(kv.record())
+	return kv.record().size()
 }
 
 func (m *model) mutate(mu *pb.Mutation, revision uint64) (deleted uint64) {
@@ -366,7 +366,7 @@ func (m *model) mutate(mu *pb.Mutation, revision uint64) (deleted uint64) {
 			old.CreateRevision = revision
 		}
 		m.keys[key] = KeyValue{
-			Key: key, Value: mu.GetPut(), CreateRevision: old.CreateRevision, ModRevision: revision,
+			Key: key, Value: ValueOf(mu.GetPut()), CreateRevision: old.CreateRevision, ModRevision: revision,
 			Version: old.Version + 1, Lease: mu.GetLease(),
 		}
 		m.changed(key, old, existed, revision)
@@ -418,7 +418,7 @@ func holdsOf(kv KeyValue, exists bool, c *pb.Compare) bool {
 		if !exists {
 			return false
 		}
-		order = bytes.Compare(kv.Value, t.Value)
+		order = bytes.Compare(kv.Value.Bytes(), t.Value)
 	case *pb.Compare_Version:
 		order = cmp.Compare(kv.Version, t.Version)
 	case *pb.Compare_CreateRevision:

@@ -18,7 +18,7 @@ type past struct {
 
 func proven(rec record) past { return past{true, rec} }
 
-func (p past) absent() bool { return p.known && p.rec == "" }
+func (p past) absent() bool { return p.known && p.rec.empty() }
 
 // evidence collects what the surviving versions of a key say about a span.
 type evidence struct {
@@ -29,7 +29,7 @@ type evidence struct {
 
 // add considers a version that was current up to and including a revision, at least span.First.
 func (e *evidence) add(rec record, until uint64) {
-	if rec == "" {
+	if rec.empty() {
 		return
 	}
 	if rec.mod() <= e.span.First && until >= e.span.Last {
@@ -47,7 +47,7 @@ func (e *evidence) addEdit(change *edit) {
 // conclude returns the answer. A key that existed is either still there or was deleted, so it was
 // absent only if no trace of it is left and no deletion of it can have been forgotten.
 func (e *evidence) conclude(forgotten bool) past {
-	if e.version == "" && (e.existed || forgotten) {
+	if e.version.empty() && (e.existed || forgotten) {
 		return past{}
 	}
 	return proven(e.version)
@@ -62,12 +62,15 @@ type pair struct {
 
 func (p pair) differs() bool {
 	then := p.then.rec
-	return !p.then.known || (then == "") != (p.now == "") || then != "" && then.fields().value != p.now.fields().value
+	return !p.then.known || (then.empty()) != (p.now.empty()) || !then.empty() && !then.fields().value.Equal(p.now.fields().value)
 }
+
+// unchanged reports whether the key is known to have had the version that it has now.
+func (p pair) unchanged() bool { return p.then.known && p.then.rec.equal(p.now) }
 
 // leased reports whether the key is known to have a lease, then or now.
 func (p pair) leased() bool {
-	return p.then.rec != "" && !p.then.rec.permanent() || p.now != "" && !p.now.permanent()
+	return !p.then.rec.empty() && !p.then.rec.permanent() || !p.now.empty() && !p.now.permanent()
 }
 
 // comparison walks a range at two moments, a chunk at a time. It reads the earlier one from the
@@ -185,7 +188,7 @@ func (c *comparison) merge(ch *chunk, from string) {
 	first, rest := c.then.First, Range{from, c.To}
 	c.edits.after = first
 	relevant := func(e *edit) bool {
-		return (e.revision <= c.then.Last || e.before != "" && e.before.create() <= c.then.Last) && rest.Contains(e.key())
+		return (e.revision <= c.then.Last || !e.before.empty() && e.before.create() <= c.then.Last) && rest.Contains(e.key())
 	}
 	for i := range classes {
 		switch q := &ch.journal.classes[i]; {
@@ -232,11 +235,11 @@ func (c *comparison) take(ch *chunk, key string) (p pair, traced bool) {
 	e := evidence{span: c.then}
 	e.add(old, ch.base)
 	c.edits.take(key, e.addEdit)
-	p.then = e.conclude(e.version == "" && ch.journal.forgot(key, c.then.First))
-	if p.now != "" || e.existed {
+	p.then = e.conclude(e.version.empty() && ch.journal.forgot(key, c.then.First))
+	if !p.now.empty() || e.existed {
 		return p, true
 	}
-	return p, old != "" && !ch.journal.leaseEnds.after(Single(key), c.then.First)
+	return p, !old.empty() && !ch.journal.leaseEnds.after(Single(key), c.then.First)
 }
 
 // shift removes and returns the first record if it has the key.

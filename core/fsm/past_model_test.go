@@ -467,7 +467,9 @@ func (m *pastModel) revertChange() {
 	}
 }
 
-func sameContents(a, b KeyValue) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) }
+func sameContents(a, b KeyValue) bool {
+	return a.Key == b.Key && bytes.Equal(a.Value.Bytes(), b.Value.Bytes())
+}
 
 // checkUndo checks the keys that the revert of one revision changes in the state now, or its error.
 func (m *pastModel) checkUndo(revert *pb.Revert, now, got keyState, err error) {
@@ -568,7 +570,7 @@ func (m *pastModel) revert() {
 	whole := !revert.GetPartial() || r.Skipped == 0 && !r.Incomplete && m.version >= version9
 	for _, key := range pastKeys {
 		got, want := m.states[r.Revision][key], m.states[at.revision][key]
-		kept, reverted := reflect.DeepEqual(got, was[key]), got.Key == want.Key && bytes.Equal(got.Value, want.Value)
+		kept, reverted := reflect.DeepEqual(got, was[key]), got.Key == want.Key && bytes.Equal(got.Value.Bytes(), want.Value.Bytes())
 		if r.Err != nil || !in.Contains(key) || was[key].Lease != 0 || want.Lease != 0 {
 			reverted = false
 		} else if whole {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -327,7 +328,7 @@ func TestIndexOfTheJournal(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if !slices.Equal(found[0], found[1]) {
+		if !reflect.DeepEqual(found[0], found[1]) {
 			t.Fatalf("round %d: the index finds %d keys and a scan %d, or others", round, len(found[0]), len(found[1]))
 		}
 	}

@@ -56,8 +56,8 @@ func (p *pin) drop(n uint64, c *change, b *bulk) {
 		p.outlived += b.bytes
 	default:
 		saved := !p.passedAll && c.rec.key() >= p.passed && p.save(n, c)
-		if saved || c.old != "" && p.hasChangesOf(c.old.mod()) {
-			p.outlived += uint64(len(c.old))
+		if saved || !c.old.empty() && p.hasChangesOf(c.old.mod()) {
+			p.outlived += uint64(c.old.size())
 		}
 	}
 }
@@ -71,8 +71,8 @@ func (p *pin) hasChangesOf(revision uint64) bool {
 func (p *pin) pass(read []slot, next string) {
 	p.passed, p.passedAll = next, next == ""
 	for _, at := range read {
-		if p.saved[at] != "" {
-			p.saved[at] = "" // unpin still has to collect the entry
+		if !p.saved[at].empty() {
+			p.saved[at] = record{} // unpin still has to collect the entry
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (s *State) pinned(p *pin, at slot) (rec record, live bool) {
 	if !saved {
 		rec = s.before(at, p.history.floor)
 	}
-	return rec, rec != "" && rec.live()
+	return rec, !rec.empty() && rec.live()
 }
 
 // before returns an entry's version before the change floor. The history must hold all its changes
@@ -125,7 +125,7 @@ func (s *State) drop() {
 	n := s.history.first
 	c := s.history.change(n)
 	var b *bulk
-	if c.rec == "" {
+	if c.rec.empty() {
 		b = s.history.bulks[0]
 	}
 	for _, p := range s.pins {
@@ -144,7 +144,7 @@ func (s *State) drop() {
 // collect removes an entry if it is a tombstone that is no longer needed.
 func (s *State) collect(at slot) {
 	e := s.space.entry(at)
-	if e.rec == "" || e.rec.live() || e.last >= s.history.first {
+	if e.rec.empty() || e.rec.live() || e.last >= s.history.first {
 		return
 	}
 	for _, p := range s.pins {
@@ -304,7 +304,7 @@ func (k *keptRevisions) drop(n uint64, c *change, b *bulk) {
 	if b != nil {
 		size = uint64(b.keys)*keptKeyBytes + b.bytes
 	} else if r.save(n, c) {
-		size = keptKeyBytes + uint64(len(c.old))
+		size = keptKeyBytes + uint64(c.old.size())
 	}
 	r.bytes += size
 	k.bytes += size
@@ -325,7 +325,7 @@ func (k *keptRevisions) merge(budget int) (left int) {
 		for ; budget > 0 && len(r.slots) > 0; budget-- {
 			last := len(r.slots) - 1
 			at := r.slots[last]
-			size := keptKeyBytes + uint64(len(r.saved[at]))
+			size := keptKeyBytes + uint64(r.saved[at].size())
 			r.bytes -= size
 			if before.save(before.history.floor, &change{at: at, old: r.saved[at]}) {
 				before.bytes += size
@@ -359,9 +359,9 @@ func (s *State) listable(revision uint64) (uint64, []*keptRevision, error) {
 func (s *State) keptVersion(from []*keptRevision, at slot) (rec record, live bool) {
 	for _, r := range from {
 		if rec, saved := r.saved[at]; saved {
-			return rec, rec != "" && rec.live()
+			return rec, !rec.empty() && rec.live()
 		}
 	}
 	rec = s.before(at, from[0].history.floor)
-	return rec, rec != "" && rec.live()
+	return rec, !rec.empty() && rec.live()
 }

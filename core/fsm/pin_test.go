@@ -19,7 +19,7 @@ func (s *State) listedWhole(t *testing.T, revision uint64) bool {
 	if errors.As(err, new(*CompactedError)) {
 		return false
 	}
-	if err != nil || len(page.Items) != 2 || string(page.Items[0].Value) != fmt.Sprint(revision) {
+	if err != nil || len(page.Items) != 2 || page.Items[0].Value.String() != fmt.Sprint(revision) {
 		t.Fatalf("revision %d has %+v, %v", revision, page, err)
 	}
 	return true

@@ -38,7 +38,7 @@ const (
 )
 
 // kindOf returns the kind of a write that changes a key's [record.quotaBytes] and gives it a value.
-func kindOf(before, after int64, value []byte) writeKind {
+func kindOf(before, after int64, value Value) writeKind {
 	switch added := after - before; {
 	case added <= 0:
 		return markingUpdate
@@ -46,7 +46,7 @@ func kindOf(before, after int64, value []byte) writeKind {
 		return ordinaryWrite
 	case added > tinyGrowth:
 		return smallUpdate
-	case isTerminating(value):
+	case isTerminating(value.Bytes()):
 		return markingUpdate
 	}
 	return tinyUpdate
@@ -372,8 +372,8 @@ type demand struct {
 	groups map[string]growth
 }
 
-// add counts a key whose [record.quotaBytes] change. Its new value may be nil if it is unknown.
-func (d *demand) add(key string, before, after int64, value []byte) {
+// add counts a key whose [record.quotaBytes] change. Its new value may be empty if it is unknown.
+func (d *demand) add(key string, before, after int64, value Value) {
 	if d.bytes += after - before; after == before {
 		return
 	}
@@ -395,10 +395,10 @@ func (d *demand) add(key string, before, after int64, value []byte) {
 
 // demandOf returns the net demand of mutations, which add at most the given bytes. Range deletions
 // count as zero.
-func (s *State) demandOf(mutations []*pb.Mutation, added uint64) *demand {
+func (s *State) demandOf(w writes, added uint64) *demand {
 	d := &demand{quotas: s.quotas, grouped: s.size+added > s.reserveFrom()}
 	seen := make(map[string]bool)
-	for _, m := range slices.Backward(mutations) {
+	for i, m := range slices.Backward(w.mutations) {
 		if _, isRange := m.GetAction().(*pb.Mutation_DeleteRange); isRange || seen[string(m.GetKey())] {
 			continue
 		}
@@ -406,11 +406,11 @@ func (s *State) demandOf(mutations []*pb.Mutation, added uint64) *demand {
 		if rec, found := s.newest(m.GetKey()); found {
 			before = rec.quotaBytes()
 		}
-		if put, ok := m.GetAction().(*pb.Mutation_Put); ok {
-			after = keyBytes + int64(len(key)+len(put.Put))
+		if _, isPut := m.GetAction().(*pb.Mutation_Put); isPut {
+			after = keyBytes + int64(len(key)+w.value(i).Len())
 		}
 		seen[key] = true
-		d.add(key, before, after, m.GetPut())
+		d.add(key, before, after, w.value(i))
 	}
 	return d
 }

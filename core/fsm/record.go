@@ -1,10 +1,12 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"unsafe"
 
+	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -14,11 +16,10 @@ import (
 // This file alone lists the fields of a key: as a put sets them, in memory, for readers, and in
 // snapshots. The rest of the package passes them on whole, so a new field is added only here.
 
-// KeyValue is one version of a key. Key and Value share the state's immutable memory and must not
-// be modified.
+// KeyValue is one version of a key. Key and Value share the state's immutable memory.
 type KeyValue struct {
 	Key   string
-	Value []byte
+	Value Value
 	// CreateRevision and ModRevision are the revisions that created the key and
 	// that wrote this version; Version counts the writes since the creation.
 	CreateRevision, ModRevision, Version uint64
@@ -29,130 +30,214 @@ type KeyValue struct {
 // fields is a decoded record, without its key. The value shares the memory of its source.
 type fields struct {
 	create, mod, version, lease uint64
-	value                       string
+	value                       Value
 }
 
 // fieldsOfPut returns the fields that a put sets. [State.put] fills in the revisions and the version.
-func fieldsOfPut(m *pb.Mutation) fields {
-	return fields{lease: m.GetLease(), value: stringOf(m.GetPut())}
+func fieldsOfPut(m *pb.Mutation, value Value) fields {
+	return fields{lease: m.GetLease(), value: value}
 }
 
 // keyValue converts a live record for readers.
 func (r record) keyValue() KeyValue {
 	f := r.fields()
 	return KeyValue{
-		Key: r.key(), Value: bytesOf(f.value),
+		Key: r.key(), Value: f.value,
 		CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Lease: f.lease,
 	}
 }
 
-// record is the inverse of [record.keyValue].
-func (kv KeyValue) record() record {
-	return newRecord(bytesOf(kv.Key), fields{
-		create: kv.CreateRevision, mod: kv.ModRevision, version: kv.Version, lease: kv.Lease, value: stringOf(kv.Value),
-	})
+// fields is the inverse of [record.keyValue].
+func (kv KeyValue) fields() fields {
+	return fields{create: kv.CreateRevision, mod: kv.ModRevision, version: kv.Version, lease: kv.Lease, value: kv.Value}
 }
+
+// record returns a plain record, for a version that is only encoded or hashed.
+func (kv KeyValue) record() record { return plainRecord(bytesOf(kv.Key), kv.fields()) }
 
 // message converts a record for the generated code. It returns nil for the empty record.
 func (r record) message() *snapshotpb.Version {
-	if r == "" {
+	if r.empty() {
 		return nil
 	}
 	f := r.fields()
-	return &snapshotpb.Version{CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Value: bytesOf(f.value), Lease: f.lease}
+	return &snapshotpb.Version{CreateRevision: f.create, ModRevision: f.mod, Version: f.version, Value: f.value.Bytes(), Lease: f.lease}
 }
 
 // keyValueOf converts a key that the generated code decoded.
 func keyValueOf(k *snapshotpb.Key) KeyValue {
 	v := k.GetVersion()
 	return KeyValue{
-		Key: string(k.GetKey()), Value: v.GetValue(),
+		Key: string(k.GetKey()), Value: ValueOf(v.GetValue()),
 		CreateRevision: v.GetCreateRevision(), ModRevision: v.GetModRevision(), Version: v.GetVersion(), Lease: v.GetLease(),
 	}
 }
 
-// record is one version of a key, or its tombstone, as one immutable string:
+// record is one version of a key, or its tombstone, as immutable bytes:
 //
 //	uvarint key length | key | uvarint create revision | uvarint mod revision |
 //	uvarint version | uvarint lease | value
 //
 // A single allocation without pointers uses the least memory and needs no scanning. The state
 // checksum hashes the records of live keys, so replicas of different releases must agree on this
-// layout. A tombstone has only its key and mod revision; the other numbers are 0.
-type record string
+// layout. A tombstone has only its key and mod revision; the other numbers are 0. The zero record is
+// empty, and stands for no version.
+//
+// In place of the value, a packed record has the hash of the plain record in eight bytes, and a packed [Value].
+type record struct {
+	_ [0]func() // == would compare the addresses
+	// A string and the plain length would take 24 bytes, in each entry, change and edit.
+	data   unsafe.Pointer
+	length uint32
+	plain  uint32 // length of the plain record if this one is packed, or 0
+}
 
+// newRecord returns a record for the state to keep. It packs the value if that is worthwhile.
 func newRecord(key []byte, f fields) record {
-	return record(stringOf(appendRecord(make([]byte, 0, recordLen(key, f)), key, f)))
+	if n := f.value.Len(); n < minPacked && !packAll || n == 0 {
+		return plainRecord(key, f)
+	}
+	scratch := scratchBuffers.Get().(*[]byte)
+	defer scratchBuffers.Put(scratch)
+	plain := f.value.Bytes()
+	packed, ok := ValueOf(plain).pack(scratch)
+	if !ok {
+		return plainRecord(key, f)
+	}
+	b := appendHead(make([]byte, 0, headLen(key, f)+hashBytes+len(packed.data)), key, f)
+	var sum xxhash.Digest
+	sum.Reset()
+	_, _ = sum.Write(b) // never fails
+	_, _ = sum.Write(plain)
+	r := recordOf(append(binary.LittleEndian.AppendUint64(b, sum.Sum64()), packed.data...))
+	r.plain = uint32(len(b) + len(plain)) //nolint:gosec // see maxValue
+	return r
 }
 
-func recordLen(key []byte, f fields) int {
+func plainRecord(key []byte, f fields) record {
+	return recordOf(appendRecord(make([]byte, 0, headLen(key, f)+f.value.Len()), key, f))
+}
+
+func recordOf(b []byte) record {
+	return record{data: unsafe.Pointer(unsafe.SliceData(b)), length: uint32(len(b))} //nolint:gosec // see maxValue
+}
+
+// headLen returns the length of a record without its value.
+func headLen(key []byte, f fields) int {
 	return uvarintLen(uint64(len(key))) + len(key) + uvarintLen(f.create) + uvarintLen(f.mod) +
-		uvarintLen(f.version) + uvarintLen(f.lease) + len(f.value)
+		uvarintLen(f.version) + uvarintLen(f.lease)
 }
 
-func appendRecord(b, key []byte, f fields) []byte {
+func appendHead(b, key []byte, f fields) []byte {
 	b = binary.AppendUvarint(b, uint64(len(key)))
 	b = append(b, key...)
 	b = binary.AppendUvarint(b, f.create)
 	b = binary.AppendUvarint(b, f.mod)
 	b = binary.AppendUvarint(b, f.version)
-	b = binary.AppendUvarint(b, f.lease)
-	return append(b, f.value...)
+	return binary.AppendUvarint(b, f.lease)
 }
+
+func appendRecord(b, key []byte, f fields) []byte { return f.value.AppendTo(appendHead(b, key, f)) }
 
 // newTombstone returns the record of a deletion.
 func newTombstone(key string, revision uint64) record {
-	return newRecord(bytesOf(key), fields{mod: revision})
+	return plainRecord(bytesOf(key), fields{mod: revision})
+}
+
+func (r record) empty() bool { return r.length == 0 }
+
+// size returns the length of the plain record, which is what all replicated limits count.
+func (r record) size() int { return int(cmp.Or(r.plain, r.length)) }
+
+// sum returns the hash of the plain record.
+func (r record) sum() uint64 {
+	if r.plain == 0 {
+		return xxhash.Sum64String(string(r.text()))
+	}
+	_, at := r.head()
+	return binary.LittleEndian.Uint64(bytesOf(string(r.text()[at:])))
+}
+
+// equal reports whether r and other are the same version of a key, or both empty.
+func (r record) equal(other record) bool {
+	if r.empty() || other.empty() {
+		return r.empty() == other.empty()
+	}
+	return r.key() == other.key() && r.fields().equal(other.fields())
+}
+
+func (f fields) equal(other fields) bool {
+	return f.create == other.create && f.mod == other.mod && f.version == other.version && f.lease == other.lease &&
+		f.value.Equal(other.value)
 }
 
 func (r record) key() string {
-	n, at := r.uvarint(0)
-	return string(r[at : at+int(n)])
+	t := r.text()
+	n, at := t.uvarint(0)
+	return string(t[at : at+int(n)])
 }
 
+// head returns the fields without the value, and the position after them.
+func (r record) head() (f fields, at int) {
+	t := r.text()
+	n, at := t.uvarint(0)
+	f.create, at = t.uvarint(at + int(n))
+	f.mod, at = t.uvarint(at)
+	f.version, at = t.uvarint(at)
+	f.lease, at = t.uvarint(at)
+	return f, at
+}
+
+// fields decodes the record. It does not unpack the value.
 func (r record) fields() fields {
-	var f fields
-	n, at := r.uvarint(0)
-	f.create, at = r.uvarint(at + int(n))
-	f.mod, at = r.uvarint(at)
-	f.version, at = r.uvarint(at)
-	f.lease, at = r.uvarint(at)
-	f.value = string(r[at:])
+	f, at := r.head()
+	if r.plain != 0 {
+		f.value.plain, at = int(r.plain)-at, at+hashBytes
+	}
+	f.value.data = string(r.text()[at:])
 	return f
 }
 
 // create returns the revision that created the key, or 0 for a tombstone.
 func (r record) create() uint64 {
-	n, at := r.uvarint(0)
-	create, _ := r.uvarint(at + int(n))
+	t := r.text()
+	n, at := t.uvarint(0)
+	create, _ := t.uvarint(at + int(n))
 	return create
 }
 
 // mod returns the revision that wrote the record.
 func (r record) mod() uint64 {
-	n, at := r.uvarint(0)
-	_, at = r.uvarint(at + int(n))
-	mod, _ := r.uvarint(at)
+	t := r.text()
+	n, at := t.uvarint(0)
+	_, at = t.uvarint(at + int(n))
+	mod, _ := t.uvarint(at)
 	return mod
 }
 
 // live is false for a tombstone.
 func (r record) live() bool {
-	n, at := r.uvarint(0)
-	return r[at+int(n)] != 0 // the first byte of the create revision is 0 only for revision 0
+	t := r.text()
+	n, at := t.uvarint(0)
+	return t[at+int(n)] != 0 // the first byte of the create revision is 0 only for revision 0
 }
 
-// uvarint reads the number at position at and returns it with the position after it. Only newRecord
+// recordText is the bytes of a record.
+type recordText string
+
+func (r record) text() recordText { return recordText(unsafe.String((*byte)(r.data), r.length)) }
+
+// uvarint reads the number at position at and returns it with the position after it. Only this file
 // creates records, so they are never malformed.
-func (r record) uvarint(at int) (uint64, int) {
-	b := r[at]
+func (t recordText) uvarint(at int) (uint64, int) {
+	b := t[at]
 	at++
 	if b < 0x80 {
 		return uint64(b), at
 	}
 	v := uint64(b & 0x7f)
 	for shift := 7; ; shift += 7 {
-		b = r[at]
+		b = t[at]
 		at++
 		v |= uint64(b&0x7f) << shift
 		if b < 0x80 {
@@ -199,8 +284,8 @@ const (
 func appendKey(b []byte, r record) []byte {
 	key, f := r.key(), r.fields()
 	version := numberSize(f.create) + numberSize(f.mod) + numberSize(f.version) + numberSize(f.lease)
-	if len(f.value) > 0 {
-		version += 1 + protowire.SizeBytes(len(f.value))
+	if f.value.Len() > 0 {
+		version += 1 + protowire.SizeBytes(f.value.Len())
 	}
 	b = protowire.AppendTag(b, fieldKeys, protowire.BytesType)
 	b = protowire.AppendVarint(b, uint64(1+protowire.SizeBytes(len(key))+1+protowire.SizeBytes(version)))
@@ -211,9 +296,9 @@ func appendKey(b []byte, r record) []byte {
 	b = appendNumber(b, fieldCreate, f.create)
 	b = appendNumber(b, fieldMod, f.mod)
 	b = appendNumber(b, fieldVersion, f.version)
-	if len(f.value) > 0 {
+	if f.value.Len() > 0 {
 		b = protowire.AppendTag(b, fieldValue, protowire.BytesType)
-		b = protowire.AppendString(b, f.value)
+		b = f.value.AppendTo(protowire.AppendVarint(b, uint64(f.value.Len())))
 	}
 	return appendNumber(b, fieldLease, f.lease)
 }
@@ -281,7 +366,7 @@ func (k *keyMessage) parseVersion(b []byte) error {
 		case field == fieldLease && bytes == nil:
 			k.lease = number
 		case field == fieldValue && bytes != nil:
-			k.value = stringOf(bytes)
+			k.value = ValueOf(bytes)
 		default:
 			return errField
 		}

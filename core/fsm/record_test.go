@@ -18,7 +18,7 @@ var numbers = []uint64{1, 127, 128, 1 << 14, 1<<21 - 1, 1 << 21, 1 << 40, 1<<64 
 // filledKeyValue returns a key whose numeric fields count up from n. It sets them by reflection, so
 // that a new field is tested too.
 func filledKeyValue(key string, n uint64) KeyValue {
-	kv := KeyValue{Key: key, Value: []byte("value")}
+	kv := KeyValue{Key: key, Value: ValueOf([]byte("value"))}
 	for _, field := range reflect.ValueOf(&kv).Elem().Fields() {
 		if field.IsZero() {
 			field.SetUint(n)
@@ -39,8 +39,8 @@ func TestRecordKeepsItsFields(t *testing.T) {
 			if rec.create() != want.CreateRevision || rec.mod() != want.ModRevision || !rec.live() {
 				t.Errorf("%.20v has create %d, mod %d, live %v", want, rec.create(), rec.mod(), rec.live())
 			}
-			if cap(bytesOf(string(rec))) != len(rec) {
-				t.Errorf("a record of %d bytes has spare capacity", len(rec))
+			if size := headLen([]byte(want.Key), want.fields()) + want.Value.Len(); size != rec.size() {
+				t.Errorf("a record of %d bytes is allocated with %d", rec.size(), size)
 			}
 		}
 	}
@@ -75,8 +75,8 @@ func TestKeyBlockEncodingMatchesSchema(t *testing.T) {
 			parsed = newRecord(k.key, k.fields)
 			return nil
 		})
-		if err != nil || parsed != rec {
-			t.Errorf("parsed %q, %v, want %q", parsed, err, rec)
+		if err != nil || !parsed.equal(rec) {
+			t.Errorf("parsed %q, %v, want %q", parsed.text(), err, rec.text())
 		}
 	}
 }

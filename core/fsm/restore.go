@@ -72,7 +72,7 @@ type donor struct{ state *State }
 // record is like [newRecord], but returns the donor's record if that is equal.
 func (d donor) record(key []byte, f fields) record {
 	if d.state != nil {
-		if rec, live := d.find(key, f.mod); live && rec.fields() == f {
+		if rec, live := d.find(key, f.mod); live && rec.fields().equal(f) {
 			return rec
 		}
 	}
@@ -85,7 +85,7 @@ func (d donor) find(key []byte, revision uint64) (rec record, live bool) {
 	defer d.state.mu.RUnlock()
 	at, found := d.state.findAt(key, revision)
 	if !found {
-		return "", false
+		return record{}, false
 	}
 	return d.state.versionAt(at, revision)
 }
@@ -191,7 +191,7 @@ func (rs *restorer) key(k loadedKey) error {
 	switch {
 	case key <= rs.last || rs.changed():
 		return fmt.Errorf("key %q is out of order", key)
-	case len(key) > maxKey || len(f.value) > maxValue:
+	case len(key) > maxKey || f.value.Len() > maxValue:
 		return ErrTooLarge
 	case f.create == 0 || f.create > f.mod || f.mod > rs.history.oldest || f.version == 0:
 		return fmt.Errorf("key %q has impossible revisions", key)
@@ -204,7 +204,7 @@ func (rs *restorer) key(k loadedKey) error {
 
 // change replays a change, and checks that it has the same effect.
 func (rs *restorer) change(k keyMessage) error {
-	if len(k.key) == 0 || len(k.key) > maxKey || len(k.value) > maxValue {
+	if len(k.key) == 0 || len(k.key) > maxKey || k.value.Len() > maxValue {
 		return ErrTooLarge
 	}
 	goesOn := k.mod == rs.State.revision && rs.changed()
@@ -216,7 +216,7 @@ func (rs *restorer) change(k keyMessage) error {
 	if k.mod > rs.revision {
 		return fmt.Errorf("the change of key %q is out of order", k.key)
 	}
-	isDeletion := k.fields == fields{mod: k.mod}
+	isDeletion := k.equal(fields{mod: k.mod})
 	if n := len(rs.deleted); n > 0 && (!isDeletion || k.mod != rs.State.revision || string(k.key) <= rs.space.entries.key(rs.deleted[n-1])) {
 		rs.flushDeletions()
 	}

@@ -18,17 +18,17 @@ const maxRevertKeys = 1_000_000
 // revert writes the differences between now and an earlier moment. Replicas have equal histories
 // and journals, so they find the same.
 func (s *State) revert(r *pb.Revert, result *Result) error {
-	var mutations []*pb.Mutation
+	var w writes
 	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: locked{}, version8: !s.since(version9)}}
 	err := plan.run(func(p pair) {
 		if p.then.absent() {
-			mutations = append(mutations, command.Delete(bytesOf(p.key)))
+			w.add(command.Delete(bytesOf(p.key)), Value{})
 		} else {
-			mutations = append(mutations, command.Put(bytesOf(p.key), bytesOf(p.then.rec.fields().value)))
+			w.add(command.Put(bytesOf(p.key), nil), p.then.rec.fields().value)
 		}
 	})
 	if err == nil {
-		_, err = s.write(mutations)
+		_, err = s.write(w)
 	}
 	if err == nil {
 		*result = plan.result
@@ -52,8 +52,8 @@ func (s *State) DryRun(c *pb.Command) Result {
 	var longestKey, longestValue int
 	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: s.mu.RLocker()}}
 	err := plan.run(func(p pair) {
-		if d.add(p.key, p.now.quotaBytes(), p.then.rec.quotaBytes(), nil); !p.then.absent() {
-			longestKey, longestValue = max(longestKey, len(p.key)), max(longestValue, len(p.then.rec.fields().value))
+		if d.add(p.key, p.now.quotaBytes(), p.then.rec.quotaBytes(), Value{}); !p.then.absent() {
+			longestKey, longestValue = max(longestKey, len(p.key)), max(longestValue, p.then.rec.fields().value.Len())
 		}
 	})
 	s.mu.RLock()
@@ -105,7 +105,7 @@ func (r *revertPlan) run(change func(pair)) error {
 		case p.then.absent():
 			r.result.Deleted++
 			change(p)
-		case p.now == "" && r.deletedSinceExpected(p.key):
+		case p.now.empty() && r.deletedSinceExpected(p.key):
 			recreated.add(p.key)
 		default:
 			r.result.Written++
@@ -154,10 +154,10 @@ func (r *revertPlan) checkUnchanged() error {
 	changed := &ChangedError{Expected: expected}
 	err := c.eachLimited(func(p pair) {
 		switch then := p.then; {
-		case then.known && then.rec == p.now:
-		case then.rec.permanent(), p.now.permanent(), p.now == "" && !then.known:
+		case p.unchanged():
+		case then.rec.permanent(), p.now.permanent(), p.now.empty() && !then.known:
 			changed.add(p.key)
-		case p.now == "":
+		case p.now.empty():
 			r.released[p.key] = true
 		}
 	})
@@ -201,7 +201,7 @@ func (s *State) purge(p *pb.Purge) (versions uint64, err error) {
 	}
 	r, h := Range{string(p.GetFrom()), string(p.GetTo())}, &s.history
 	s.journal.remove(r, func(e *edit) {
-		if e.before != "" && e.revision <= h.oldest {
+		if !e.before.empty() && e.revision <= h.oldest {
 			versions++
 		}
 	})
@@ -221,9 +221,9 @@ func (s *State) purge(p *pb.Purge) (versions uint64, err error) {
 func (h *history) superseded(r Range) (versions, last uint64) {
 	for n := h.floor; n < h.next; n++ {
 		c, found := h.change(n), 0
-		if c.rec == "" {
+		if c.rec.empty() {
 			found = h.bulk(n).trees.count(r)
-		} else if c.old != "" && r.Contains(c.old.key()) {
+		} else if !c.old.empty() && r.Contains(c.old.key()) {
 			found = 1
 		}
 		if found > 0 {

@@ -82,7 +82,7 @@ func (r *revertPlan) keysInHistory() (keys []changedKey, recent bool, _ error) {
 		return len(names) <= maxRevertKeys
 	}
 	for n, end := h.after(before), h.after(before+1); n < end; n++ {
-		if rec := h.change(n).rec; rec != "" {
+		if rec := h.change(n).rec; !rec.empty() {
 			add(rec)
 		} else {
 			s.eachVersion(h.bulk(n).trees, r.Range, func(at slot) (record, bool) { return s.space.entry(at).rec, true }, add)
@@ -97,7 +97,7 @@ func (r *revertPlan) keysInHistory() (keys []changedKey, recent bool, _ error) {
 				return rec
 			}
 		}
-		return ""
+		return record{}
 	}
 	slices.Sort(names)
 	for _, key := range slices.Compact(names) {
@@ -117,7 +117,7 @@ func (r *revertPlan) keysInJournal() (keys []changedKey, _ error) {
 		c := base
 		c.then = Span{revision, revision}
 		err := c.eachLimited(func(p pair) {
-			if p.then == proven(p.now) {
+			if p.unchanged() {
 				return
 			}
 			if found[p.key] == nil {
@@ -152,6 +152,6 @@ func (r *revertPlan) leasedByChange() []*edit {
 	j := r.state.journal.view()
 	r.lock.Unlock()
 	return j.edits(r.Range, r.GetRevision(), r.GetRevision()+1, 1, func(e *edit) bool {
-		return e.after != "" && e.ends && r.Contains(e.key())
+		return !e.after.empty() && e.ends && r.Contains(e.key())
 	})
 }

@@ -134,7 +134,7 @@ func (s *State) changesOf(p *pin) iter.Seq[record] {
 	return func(yield func(record) bool) {
 		log := &p.history
 		for n, more := log.floor, true; more && n < log.next; n++ {
-			if rec := log.change(n).rec; rec != "" {
+			if rec := log.change(n).rec; !rec.empty() {
 				more = yield(rec)
 			} else {
 				more = s.yieldBulk(log.bulk(n), yield)
@@ -231,7 +231,7 @@ func (w *recordWriter) ends(rec record) bool {
 	if w.kind == blockChangeLog {
 		hash = (hash ^ rec.mod()) * 0x9e3779b97f4a7c15
 	}
-	return hash>>32 < uint64(len(rec))*(1<<32/blockMean)
+	return hash>>32 < uint64(rec.size())*(1<<32/blockMean)
 }
 
 func (w *recordWriter) flush() error {
@@ -278,7 +278,7 @@ func (c *cursor) next() bool {
 			break
 		}
 		if rec, live := s.pinned(c.pin, at); live {
-			c.records, size = append(c.records, rec), size+len(rec)
+			c.records, size = append(c.records, rec), size+rec.size()
 		}
 	}
 	if c.pin.draining {

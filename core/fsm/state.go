@@ -215,7 +215,7 @@ func (s *State) apply(c *pb.Command, r *Result) error {
 func (s *State) applyOp(c *pb.Command, r *Result) (err error) {
 	switch op := c.GetOp().(type) {
 	case *pb.Command_Write:
-		r.Deleted, err = s.write(op.Write.GetMutations())
+		r.Deleted, err = s.write(writes{mutations: op.Write.GetMutations()})
 	case *pb.Command_Txn:
 		err = s.transact(op.Txn, s.resultKeys, r)
 		s.resultKeys += itemsIn(r.Steps)

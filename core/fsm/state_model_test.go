@@ -261,7 +261,7 @@ func (r *replicas) newest(t *rapid.T, q Query, then map[string]KeyValue, keys []
 	got := []string{}
 	for _, kv := range page.Items {
 		got = append(got, kv.Key)
-		if kv.Value != nil || kv.ModRevision != then[kv.Key].ModRevision || kv.Lease != then[kv.Key].Lease {
+		if kv.Value.Len() != 0 || kv.ModRevision != then[kv.Key].ModRevision || kv.Lease != then[kv.Key].Lease {
 			t.Fatalf("Newest(%+v, %d) has %+v, want %+v without its value", q, before, kv, then[kv.Key])
 		}
 	}
@@ -339,7 +339,7 @@ func (r *replicas) watch(t *rapid.T) {
 			t.Fatalf("Events of %+v after %+v are %+v, want %+v", in, at, events, want)
 		}
 		for i, e := range events {
-			if fmt.Sprint(e) != fmt.Sprint(want[i]) {
+			if w := want[i]; fmt.Sprint(e.KeyValue, e.Deleted, e.Position) != fmt.Sprint(w.KeyValue, w.Deleted, w.Position) || !e.old.equal(w.old) {
 				t.Fatalf("event %d of %+v after %+v is %+v, want %+v", i, in, at, e, want[i])
 			}
 		}

@@ -122,7 +122,7 @@ func TestWrite(t *testing.T) {
 					it, revision, found := s.Get([]byte(key))
 					want, wantFound := test.wantKV[key]
 					if found != wantFound || revision != test.want.Revision || (found &&
-						kv{string(it.Value), it.CreateRevision, it.ModRevision, it.Version} != want) {
+						kv{it.Value.String(), it.CreateRevision, it.ModRevision, it.Version} != want) {
 						t.Errorf("%s is %+v, %v at %d, want %+v, %v", key, it, found, revision, want, wantFound)
 					}
 				}
@@ -164,10 +164,10 @@ func TestGetValueIsImmutable(t *testing.T) {
 	kv, _, _ := s.Get([]byte("key"))
 	copy(value, "spoil")
 	s.Apply(2, 1, []*pb.Command{command.Write(command.Put([]byte("key"), []byte("second")))})
-	if string(kv.Value) != "first" || kv.Key != "key" {
+	if kv.Value.String() != "first" || kv.Key != "key" {
 		t.Errorf("%q became %q", kv.Key, kv.Value)
 	}
-	if cap(kv.Value) != len(kv.Value) {
+	if cap(kv.Value.Bytes()) != kv.Value.Len() {
 		t.Error("appending to a value would write into the state")
 	}
 }

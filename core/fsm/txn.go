@@ -87,7 +87,7 @@ func (s *State) transactBulk(t *pb.Txn, result *Result) error {
 	for i, o := range t.GetSuccess() {
 		mutations[i] = o.GetMutation()
 	}
-	result.Deleted, err = s.write(mutations)
+	result.Deleted, err = s.write(writes{mutations: mutations})
 	result.Succeeded = err == nil
 	return err
 }
@@ -141,7 +141,7 @@ func (s *State) checkOperation(o *pb.Operation, depth int, within *int) error {
 		if keeps(step.Mutation) && !isPut {
 			return ErrUnknownCommand
 		}
-		return s.checkMutation(step.Mutation)
+		return s.checkMutation(step.Mutation, len(step.Mutation.GetPut()))
 	case *pb.Operation_Get:
 		return checkKey(step.Get)
 	case *pb.Operation_Scan:
@@ -206,7 +206,7 @@ func (s *State) admitPlan(c *txnPlan, limit answerLimit) error {
 	if err := s.measure(c, &n); err != nil {
 		return err
 	}
-	return s.admit(n.mutations)
+	return s.admit(writes{mutations: n.mutations})
 }
 
 // measure adds up the needs of the operations in order, and completes puts that keep a value or
@@ -289,7 +289,7 @@ func (s *State) valueAfter(key []byte, before []*pb.Mutation) (value []byte, lea
 		return nil, 0, false
 	}
 	f := rec.fields()
-	return bytesOf(f.value), f.lease, true
+	return f.value.Bytes(), f.lease, true
 }
 
 // execute runs the operations of an admitted plan.
@@ -303,7 +303,7 @@ func (s *State) execute(c *txnPlan, revision uint64, result *Result) (steps []St
 			if op.Mutation.GetPrevious() {
 				step.Previous = s.previous(op.Mutation)
 			}
-			step.Deleted, did = s.mutate(op.Mutation, revision)
+			step.Deleted, did = s.mutate(op.Mutation, ValueOf(op.Mutation.GetPut()), revision)
 			result.Deleted += step.Deleted
 		case *pb.Operation_Get:
 			if rec, found := s.newest(op.Get); found {
@@ -339,7 +339,7 @@ func (s *State) compare(c *pb.Compare) bool {
 	}
 	r := rangeOf(c)
 	if s.space.live.count(r) == 0 {
-		return compareRecord(c, "", false)
+		return compareRecord(c, record{}, false)
 	}
 	return s.eachLive(r, func(rec record) bool { return compareRecord(c, rec, true) })
 }
@@ -378,7 +378,11 @@ func compareRecord(c *pb.Compare, rec record, found bool) bool {
 		if !found {
 			return false
 		}
-		order = bytes.Compare(bytesOf(f.value), target.Value)
+		if want := ValueOf(target.Value); c.GetRelation() == pb.Compare_RELATION_EQUAL || c.GetRelation() == pb.Compare_RELATION_NOT_EQUAL {
+			order = int(number(!f.value.Equal(want))) // rarely needs to unpack
+		} else {
+			order = f.value.Compare(want)
+		}
 	case *pb.Compare_Version:
 		order = cmp.Compare(f.version, target.Version)
 	case *pb.Compare_CreateRevision:

@@ -80,7 +80,7 @@ func (s *State) readSize(key []byte, mutations []*pb.Mutation) int {
 		}
 	}
 	rec, _ := s.newest(key)
-	return len(rec)
+	return rec.size()
 }
 
 // measurePrevious adds an upper bound on the size of what a mutation replaces.
@@ -141,7 +141,7 @@ func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 		}
 	}
 	for rec := range s.selected(q, unchanged) {
-		if n.read += size(len(rec), len(rec.fields().value)); n.read > n.limit.bytes {
+		if n.read += size(rec.size(), rec.fields().value.Len()); n.read > n.limit.bytes {
 			break
 		}
 	}
@@ -203,8 +203,8 @@ func (s *State) estimateScan(q *pb.Scan, mutations []*pb.Mutation) (size int) {
 		upper = 0
 	}
 	for rec := range atMost(s.recordsIn(q), upper) {
-		if size += keyBytes + len(rec); q.GetKeysOnly() {
-			size -= len(rec.fields().value)
+		if size += keyBytes + rec.size(); q.GetKeysOnly() {
+			size -= rec.fields().value.Len()
 		}
 		if size > maxAnswer {
 			break

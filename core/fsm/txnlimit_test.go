@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"unsafe"
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -92,7 +93,7 @@ func TestLargeTransactions(t *testing.T) {
 	}
 	kv, _, _ := before.Get([]byte("key/000000"))
 	r := applyIn(before, version5, large(command.Do(deletion)))[0]
-	if r.Err != nil || len(r.Steps[0].Previous) != 17 || &r.Steps[0].Previous[0].Value[0] != &kv.Value[0] {
+	if r.Err != nil || len(r.Steps[0].Previous) != 17 || unsafe.StringData(r.Steps[0].Previous[0].Value.data) != unsafe.StringData(kv.Value.data) {
 		t.Errorf("a deletion gave %v and %d keys, want 17 that share the state's values", r.Err, r.Deleted)
 	}
 }
@@ -162,7 +163,7 @@ func TestSelection(t *testing.T) {
 			t.Fatalf("%v: got %v, want %v", by, got, want)
 		}
 		for _, kv := range got {
-			if n.read -= keyBytes + len(kv.Key) + len(kv.Value); n.read < 0 {
+			if n.read -= keyBytes + len(kv.Key) + kv.Value.Len(); n.read < 0 {
 				t.Fatalf("%v behind %v returns more than was measured", by, n.mutations)
 			}
 		}
@@ -182,7 +183,7 @@ func selectionOf(all []KeyValue, by *pb.Selection) []KeyValue {
 		}
 		return []int{
 			cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version), cmp.Compare(a.CreateRevision, b.CreateRevision),
-			cmp.Compare(a.ModRevision, b.ModRevision), bytes.Compare(a.Value, b.Value),
+			cmp.Compare(a.ModRevision, b.ModRevision), bytes.Compare(a.Value.Bytes(), b.Value.Bytes()),
 		}[by.GetOrder()]
 	})
 	return all[:min(len(all), int(by.GetLimit()))]

@@ -30,7 +30,7 @@ func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 	for rec := range s.selected(q, s.recordsIn(q)) {
 		kv := rec.keyValue()
 		if q.GetKeysOnly() {
-			kv.Value = nil
+			kv.Value = Value{}
 		}
 		items = append(items, kv)
 	}
@@ -119,7 +119,7 @@ func smallest(all iter.Seq[record], n uint64, order func(a, b record) int) (firs
 	}
 	var last record // of the first n at the latest cut
 	for rec := range all {
-		if last != "" && order(rec, last) > 0 {
+		if !last.empty() && order(rec, last) > 0 {
 			continue
 		}
 		if first = append(first, rec); uint64(len(first))/2 >= n {
@@ -143,7 +143,7 @@ func orderOf(by *pb.Selection) func(a, b record) int {
 		case pb.Selection_ORDER_MOD_REVISION:
 			order = cmp.Compare(a.mod(), b.mod())
 		case pb.Selection_ORDER_VALUE:
-			order = cmp.Compare(a.fields().value, b.fields().value)
+			order = a.fields().value.Compare(b.fields().value)
 		default:
 			order = cmp.Compare(a.key(), b.key())
 		}

@@ -150,7 +150,7 @@ func TestPutKeepsValueOrLease(t *testing.T) {
 		sent := proto.CloneOf(c)
 		r := applyOne(s, c)
 		kv, _, _ := s.Get([]byte("a"))
-		if !errors.Is(r.Err, test.err) || test.err == nil && (string(kv.Value) != test.want || kv.Lease != lease) {
+		if !errors.Is(r.Err, test.err) || test.err == nil && (kv.Value.String() != test.want || kv.Lease != lease) {
 			t.Errorf("%s: %v, and the key is %+v, want %q", test.name, r.Err, kv, test.want)
 		}
 		if !proto.Equal(c, sent) {

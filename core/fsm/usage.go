@@ -20,10 +20,10 @@ func usageOfRecords(keys int, bytes uint64) Usage {
 
 // usageOf returns nothing for a tombstone or the empty record.
 func usageOf(rec record) Usage {
-	if rec == "" || !rec.live() {
+	if rec.empty() || !rec.live() {
 		return Usage{}
 	}
-	return usageOfRecords(1, uint64(len(rec)))
+	return usageOfRecords(1, uint64(rec.size()))
 }
 
 // LeaseUsage is the number of leases, and what they count toward the quota without their keys.
@@ -224,7 +224,7 @@ func (c *recentChanges) rates(r *UsageReport) map[PrefixUsage]PrefixUsage {
 	rates, stride := make(map[PrefixUsage]PrefixUsage), (c.next-c.floor)/rateSamples+1
 	r.Window, r.Estimated = c.window, stride > 1
 	add := func(change *change, count uint64) {
-		if change.rec == "" || !strings.HasPrefix(change.rec.key(), r.Total.Prefix) {
+		if change.rec.empty() || !strings.HasPrefix(change.rec.key(), r.Total.Prefix) {
 			return
 		}
 		part, weight := partOf(r.Total.Prefix, change.rec.key()), float64(count)/c.window.Seconds()

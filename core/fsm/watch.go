@@ -27,7 +27,7 @@ type Event struct {
 
 // Previous returns the version that was replaced or deleted, if there was one.
 func (e *Event) Previous() (was KeyValue, existed bool) {
-	if e.old == "" || !e.old.live() {
+	if e.old.empty() || !e.old.live() {
 		return KeyValue{}, false
 	}
 	return e.old.keyValue(), true
@@ -68,7 +68,7 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 	for i := log.first; i < log.next; i, skip = i+1, 0 {
 		c := log.change(i)
 		f.reach(c.revision)
-		if c.rec != "" {
+		if !c.rec.empty() {
 			if !f.add(c) {
 				return f.events, f.at.before(), nil
 			}
@@ -99,7 +99,7 @@ func (s *State) addChanges(f *eventReader, numbers []uint64, from uint64, skip i
 		c := h.change(n)
 		f.reach(c.revision)
 		f.at.N = h.preceding(n) + skip
-		if c.rec != "" && !f.add(c) || c.rec == "" && !s.addBulkLocked(f, h.bulk(n), skip) {
+		if !c.rec.empty() && !f.add(c) || c.rec.empty() && !s.addBulkLocked(f, h.bulk(n), skip) {
 			return f.at.before()
 		}
 	}
@@ -333,7 +333,7 @@ func (s *Scan) Changes() (changed iter.Seq[Changed], revision uint64) {
 		for n := first; n < end; n++ {
 			change := &blocks[n/blockChanges-first/blockChanges][n%blockChanges]
 			one := Changed{Revision: change.revision}
-			if change.rec != "" {
+			if !change.rec.empty() {
 				one.Key = change.rec.key()
 			} else {
 				one.Deletion, bulks = &Deletion{s.state, bulks[0]}, bulks[1:]

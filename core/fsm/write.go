@@ -3,8 +3,6 @@ package fsm
 import (
 	"fmt"
 
-	"github.com/cespare/xxhash/v2"
-
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
@@ -14,23 +12,43 @@ const (
 	maxValue = 64 << 20
 )
 
+// writes are the mutations of one revision.
+type writes struct {
+	mutations []*pb.Mutation
+	// values replace those of the mutations, unless they are nil. A revert would otherwise unpack all of its
+	// values at once.
+	values []Value
+}
+
+func (w *writes) add(m *pb.Mutation, value Value) {
+	w.mutations, w.values = append(w.mutations, m), append(w.values, value)
+}
+
+// value returns what mutation i puts.
+func (w writes) value(i int) Value {
+	if w.values != nil {
+		return w.values[i]
+	}
+	return ValueOf(w.mutations[i].GetPut())
+}
+
 // write applies mutations atomically, in order, at one revision. It consumes
 // the revision only when something changed.
-func (s *State) write(mutations []*pb.Mutation) (deleted uint64, err error) {
-	for _, m := range mutations {
+func (s *State) write(w writes) (deleted uint64, err error) {
+	for i, m := range w.mutations {
 		if keeps(m) || m.GetPrevious() { // only transactions support these
 			return 0, ErrUnknownCommand
 		}
-		if err := s.checkMutation(m); err != nil {
+		if err := s.checkMutation(m, w.value(i).Len()); err != nil {
 			return 0, err
 		}
 	}
-	if err := s.admit(mutations); err != nil {
+	if err := s.admit(w); err != nil {
 		return 0, err
 	}
 	revision, changed := s.revision+1, false
-	for _, m := range mutations {
-		n, did := s.mutate(m, revision)
+	for i, m := range w.mutations {
+		n, did := s.mutate(m, w.value(i), revision)
 		deleted += n
 		changed = changed || did
 	}
@@ -40,10 +58,10 @@ func (s *State) write(mutations []*pb.Mutation) (deleted uint64, err error) {
 	return deleted, nil
 }
 
-func (s *State) checkMutation(m *pb.Mutation) error {
-	switch action := m.GetAction().(type) {
+func (s *State) checkMutation(m *pb.Mutation, valueLen int) error {
+	switch m.GetAction().(type) {
 	case *pb.Mutation_Put:
-		if len(m.Key) > s.cluster.limits.key || len(action.Put) > s.cluster.limits.value {
+		if len(m.Key) > s.cluster.limits.key || valueLen > s.cluster.limits.value {
 			return ErrTooLarge
 		}
 	case *pb.Mutation_Delete:
@@ -63,10 +81,10 @@ func checkKey(key []byte) error {
 }
 
 // mutate carries out a mutation that was checked.
-func (s *State) mutate(m *pb.Mutation, revision uint64) (deleted uint64, changed bool) {
+func (s *State) mutate(m *pb.Mutation, value Value, revision uint64) (deleted uint64, changed bool) {
 	switch action := m.GetAction().(type) {
 	case *pb.Mutation_Put:
-		s.put(m.Key, fieldsOfPut(m), revision)
+		s.put(m.Key, fieldsOfPut(m, value), revision)
 		s.journalLast()
 		return 0, true
 	case *pb.Mutation_Delete:
@@ -92,14 +110,14 @@ func (s *State) put(key []byte, f fields, revision uint64) {
 	if !ok {
 		rec := s.donor.record(key, f)
 		at = s.space.insert(h, rec)
-		s.advance(at, "", rec, revision)
+		s.advance(at, record{}, rec, revision)
 		s.addToIndex(at, f.lease)
 		return
 	}
 	old := s.space.entry(at).rec
 	if !old.live() {
 		s.space.dead.remove(at)
-		s.advance(at, "", s.donor.record(key, f), revision)
+		s.advance(at, record{}, s.donor.record(key, f), revision)
 		s.addToIndex(at, f.lease)
 		return
 	}
@@ -113,8 +131,8 @@ func (s *State) put(key []byte, f fields, revision uint64) {
 		return
 	}
 	s.advance(at, old, rec, revision)
-	if len(rec) != len(old) {
-		s.indexFor(f.lease).resize(rec.key(), len(old), len(rec))
+	if rec.size() != old.size() {
+		s.indexFor(f.lease).resize(rec.key(), old.size(), rec.size())
 	}
 }
 
@@ -140,14 +158,14 @@ func (s *State) deleteSlot(at slot, revision uint64) {
 // empty. A leftover tombstone must not be passed, because its presence depends on when the history
 // was last swept.
 func (s *State) advance(at slot, old, rec record, revision uint64) {
-	is, was, live := xxhash.Sum64String(string(rec)), uint64(0), rec.live()
+	is, was, live := rec.sum(), uint64(0), rec.live()
 	if live {
 		s.countLive(rec, is)
 	}
-	if old != "" {
-		was = xxhash.Sum64String(string(old))
+	if !old.empty() {
+		was = old.sum()
 		s.keys--
-		s.size -= keyBytes + uint64(len(old))
+		s.size -= keyBytes + uint64(old.size())
 		s.sum -= was
 	}
 	if s.quotas != nil {
@@ -157,13 +175,13 @@ func (s *State) advance(at slot, old, rec record, revision uint64) {
 	c := change{rec: rec, old: old, revision: revision, at: at, deleted: !live}
 	s.history.link(&c, e.last)
 	e.rec, e.last = rec, s.history.next
-	s.history.add(c, changeBytes+uint64(len(old)), changeSum(is, was))
+	s.history.add(c, changeBytes+uint64(old.size()), changeSum(is, was))
 }
 
 // countLive adds a new live version to the totals.
 func (s *State) countLive(rec record, hash uint64) {
 	s.keys++
-	s.size += keyBytes + uint64(len(rec))
+	s.size += keyBytes + uint64(rec.size())
 	s.sum += hash
 }
 
@@ -171,7 +189,7 @@ func (s *State) countLive(rec record, hash uint64) {
 func (s *State) newest(key []byte) (record, bool) {
 	at, ok := s.find(key)
 	if !ok {
-		return "", false
+		return record{}, false
 	}
 	rec := s.space.entry(at).rec
 	return rec, rec.live()
@@ -183,30 +201,30 @@ const keyBytes = 64
 
 // quotaBytes returns what a [demand] counts for a live record, or 0 for the empty one.
 func (r record) quotaBytes() int64 {
-	if r == "" {
+	if r.empty() {
 		return 0
 	}
-	return keyBytes + int64(len(r.key())+len(r.fields().value))
+	return keyBytes + int64(len(r.key())+r.fields().value.Len())
 }
 
 // admit checks that the leases of mutations exist, and that the quotas allow what they add. The
 // caller must then carry them out.
-func (s *State) admit(mutations []*pb.Mutation) error {
+func (s *State) admit(w writes) error {
 	added := uint64(0)
-	for _, m := range mutations {
+	for i, m := range w.mutations {
 		if m.GetLease() != 0 && !s.leases.exists(m.GetLease()) {
 			return ErrNoLease
 		}
-		if put, ok := m.GetAction().(*pb.Mutation_Put); ok {
-			added += keyBytes + uint64(len(m.GetKey())+len(put.Put))
+		if _, isPut := m.GetAction().(*pb.Mutation_Put); isPut {
+			added += keyBytes + uint64(len(m.GetKey())+w.value(i).Len())
 		}
 	}
 	quota, size := s.cluster.limits.quota, s.size+added
 	roomy := quota == 0 || size <= quota/2 || size <= min(quota, s.reserveFrom()) // no reserve exceeds half
-	if added == 0 || roomy && !s.quotas.limitAny(mutations) {
+	if added == 0 || roomy && !s.quotas.limitAny(w.mutations) {
 		return nil
 	}
-	d := s.demandOf(mutations, added)
+	d := s.demandOf(w, added)
 	if err := s.checkDemand(d); err != nil {
 		return err
 	}
@@ -259,6 +277,6 @@ func (p *prefetch) keys(of *keyspace, commands []*pb.Command) {
 		}
 	}
 	for _, s := range p.slots {
-		p.read += of.entry(s).rec[0]
+		p.read += of.entry(s).rec.text()[0]
 	}
 }

@@ -125,7 +125,7 @@ func (f *fakeNode) Propose(ctx context.Context, c *commandpb.Command) (fsm.Resul
 	for _, m := range c.GetWrite().GetMutations() {
 		key := string(m.GetKey())
 		if _, ok := m.GetAction().(*commandpb.Mutation_Put); ok {
-			f.keys[key] = node.Read{Value: bytes.Clone(m.GetPut()), Found: true, ModRevision: result.Revision}
+			f.keys[key] = node.Read{Value: fsm.ValueOf(bytes.Clone(m.GetPut())), Found: true, ModRevision: result.Revision}
 		} else if _, found := f.keys[key]; found {
 			delete(f.keys, key)
 			result.Deleted++

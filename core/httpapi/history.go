@@ -359,7 +359,7 @@ func versionSize(kv *fsm.KeyValue, keysOnly bool) int {
 	case keysOnly:
 		return itemOverhead + len(kv.Key)
 	}
-	return itemOverhead + len(kv.Key) + len(kv.Value)/2*3
+	return itemOverhead + len(kv.Key) + kv.Value.Len()/2*3
 }
 
 // getDiff returns a page of the keys that differ between two moments.

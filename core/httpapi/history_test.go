@@ -234,7 +234,7 @@ func TestHistoryPagesAreBounded(t *testing.T) {
 }
 
 func TestChangeJSON(t *testing.T) {
-	kv, at := fsm.KeyValue{Key: "k\xff", Value: []byte("v"), CreateRevision: 1, ModRevision: 2, Version: 3}, time.UnixMilli(1500).UTC()
+	kv, at := fsm.KeyValue{Key: "k\xff", Value: fsm.ValueOf([]byte("v")), CreateRevision: 1, ModRevision: 2, Version: 3}, time.UnixMilli(1500).UTC()
 	c := fsm.Change{Key: kv.Key, Revision: 2, Time: at, Approximate: true, Author: `"a"`, Message: `\ü`, Before: &kv, After: &kv}
 	wire := wireKeyValue(kv)
 	want := api.Change{Key: kv.Key, Revision: 2, Time: at, Approximate: true, Author: `"a"`, Message: `\ü`, Before: &wire, After: &wire}

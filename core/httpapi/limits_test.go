@@ -342,11 +342,35 @@ func TestResultsAreBounded(t *testing.T) {
 	}
 }
 
+// A raw value is sent from the state's own memory, unless it has to be unpacked.
+func TestUnpackedValuesAreBounded(t *testing.T) {
+	t.Parallel()
+	n, state := newFake("n1"), fsm.New()
+	state.Apply(1, 1, []*commandpb.Command{command.Write(command.Put([]byte("k"), make([]byte, 1<<20)))})
+	packed, _, _ := state.Get([]byte("k"))
+	n.keys["packed"] = node.Read{Found: true, Value: packed.Value}
+	n.keys["plain"] = node.Read{Found: true, Value: fsm.ValueOf(make([]byte, 1<<20))}
+	h := New(n, Options{Memory: 1})
+	if !h.memory.free.TryAcquire(h.memory.limit) {
+		t.Fatal("it is held already")
+	}
+	if w := call(h, "GET", "/key/plain?raw", ""); w.Code != http.StatusOK {
+		t.Errorf("a plain value: got %d %s", w.Code, w.Body)
+	}
+	w := call(h, "GET", "/key/packed?raw", "")
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+	h.memory.free.Release(h.memory.limit)
+	if w := call(h, "GET", "/key/packed?raw", ""); w.Code != http.StatusOK || w.Body.Len() != 1<<20 {
+		t.Errorf("a packed value: got %d with %d bytes", w.Code, w.Body.Len())
+	}
+	wantNothingReserved(t, h)
+}
+
 // Responses are also bounded by the memory limit.
 func TestLargeAnswersAreBounded(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
-	n.keys["a"] = node.Read{Found: true, Value: make([]byte, 1<<20)}
+	n.keys["a"] = node.Read{Found: true, Value: fsm.ValueOf(make([]byte, 1<<20))}
 	h := New(n, Options{Memory: 1})
 	if !h.memory.free.TryAcquire(h.memory.limit) {
 		t.Fatal("it is held already")

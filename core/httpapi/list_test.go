@@ -111,7 +111,7 @@ func TestPages(t *testing.T) {
 // A page of large values ends early, and the next one continues from there.
 func TestPageOfLargeValues(t *testing.T) {
 	half := bytes.Repeat([]byte("\xff"), maxPageBytes/2)
-	page := fsm.Page{Revision: 3, Items: []fsm.KeyValue{{Key: "a", Value: half}, {Key: "b", Value: half}, {Key: "c", Value: half}}}
+	page := fsm.Page{Revision: 3, Items: []fsm.KeyValue{{Key: "a", Value: fsm.ValueOf(half)}, {Key: "b", Value: fsm.ValueOf(half)}, {Key: "c", Value: fsm.ValueOf(half)}}}
 	b, _ := appendPage(nil, page, fsm.Query{Range: fsm.Range{To: "d"}})
 	if want := `],"cursor":"` + (cursor{3, fsm.Range{From: "c", To: "d"}}).String() + "\"}\n"; !bytes.HasSuffix(b, []byte(want)) {
 		t.Errorf("it ends with %q, want %q", b[len(b)-60:], want)
@@ -421,7 +421,7 @@ func TestSilentMembersDoNotDelayListing(t *testing.T) {
 
 func TestFullPageFitsItsBuffer(t *testing.T) {
 	for _, size := range []int{1000, 33_000, 1 << 20} {
-		kv := fsm.KeyValue{Key: "k", Value: bytes.Repeat([]byte{0xff}, size)}
+		kv := fsm.KeyValue{Key: "k", Value: fsm.ValueOf(bytes.Repeat([]byte{0xff}, size))}
 		page := fsm.Page{Items: slices.Repeat([]fsm.KeyValue{kv}, 10_000)}
 		if text, _ := appendPage(nil, page, fsm.Query{}); len(text) > sizeOf(page, fsm.Query{}) {
 			t.Errorf("values of %d bytes: got %d bytes, want at most the estimate of %d", size, len(text), sizeOf(page, fsm.Query{}))

@@ -104,18 +104,18 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 		return nil
 	}
 	if !info.asJSON {
-		if w.isStreamResult() { // a stream result holds a copy
-			if err := h.memory.reserve(w, r, len(read.Value)); err != nil {
+		if w.isStreamResult() || read.Value.Packed() { // the response holds a copy
+			if err := h.memory.reserve(w, r, read.Value.Len()); err != nil {
 				return err
 			}
 		}
 		if wantsPart(r) {
-			return h.sendPart(w, r, mediaType, read.Value)
+			return h.sendPart(w, r, mediaType, read.Value.Bytes())
 		}
-		h.send(w, http.StatusOK, mediaType, read.Value)
+		h.send(w, http.StatusOK, mediaType, read.Value.Bytes())
 		return nil
 	}
-	if err := h.memory.reserve(w, r, len(read.Value)/2*3); err != nil {
+	if err := h.memory.reserve(w, r, read.Value.Len()/2*3); err != nil {
 		return err
 	}
 	body := buffer.Get()
@@ -125,7 +125,7 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 		header[api.HeaderKeyEncoding] = base64Value
 	}
 	*body = append(*body, ':')
-	if *body, inBase64 = appendString(*body, read.Value); inBase64 {
+	if read.Value.Use(func(value []byte) { *body, inBase64 = appendString(*body, value) }); inBase64 {
 		header[api.HeaderEncoding] = base64Value
 	}
 	*body = append(*body, '}', '\n')
@@ -210,7 +210,7 @@ func validUTF8[T string | []byte](s T) bool {
 // wireKeyValue converts a key for a response.
 func wireKeyValue(kv fsm.KeyValue) api.KeyValue {
 	return api.KeyValue{
-		Key: kv.Key, Value: kv.Value,
+		Key: kv.Key, Value: kv.Value.Bytes(),
 		CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: formatLease(kv.Lease),
 	}
 }
@@ -222,12 +222,15 @@ func wireKeyOf(key, lease string, r node.Read) api.KeyValue {
 
 // appendKeyValue appends the JSON of wireKeyValue(kv), without the cost of encoding/json.
 func appendKeyValue(b []byte, kv fsm.KeyValue, withValue bool) []byte {
-	asText := validUTF8(kv.Key) && (!withValue || validUTF8(kv.Value))
+	asText := validUTF8(kv.Key)
 	b = append(b, `{"key":`...)
-	b = appendAs(b, kv.Key, asText)
 	if withValue {
-		b = append(b, `,"value":`...)
-		b = appendAs(b, kv.Value, asText)
+		kv.Value.Use(func(value []byte) {
+			asText = asText && validUTF8(value)
+			b = appendAs(append(appendAs(b, kv.Key, asText), `,"value":`...), value, asText)
+		})
+	} else {
+		b = appendAs(b, kv.Key, asText)
 	}
 	b = append(b, `,"create_revision":`...)
 	b = strconv.AppendUint(b, kv.CreateRevision, 10)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -23,7 +24,7 @@ func withKeys(keys map[string]string) *fakeNode {
 	f := newFake("n1")
 	f.revision = 9
 	for k, v := range keys {
-		f.keys[k] = node.Read{Value: []byte(v), Found: true, ModRevision: 4}
+		f.keys[k] = node.Read{Value: fsm.ValueOf([]byte(v)), Found: true, ModRevision: 4}
 	}
 	return f
 }
@@ -101,7 +102,7 @@ func TestGetKeyMissing(t *testing.T) {
 // A node that does not know what is committed must not report a key as missing.
 func TestGetKeyBeforeCatchingUp(t *testing.T) {
 	n := newFake("n1")
-	n.keys["a"] = node.Read{Value: []byte("v"), Found: true}
+	n.keys["a"] = node.Read{Value: fsm.ValueOf([]byte("v")), Found: true}
 	n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, node.ErrNotCaughtUp }
 	h := New(n, Options{})
 	for _, key := range []string{"a", "missing"} {
@@ -182,7 +183,7 @@ func (benchNode) ReadBarrier(context.Context, node.ReadOptions) (time.Duration, 
 }
 
 func (benchNode) Get([]byte) node.Read {
-	return node.Read{Value: benchValue, Found: true, ModRevision: 123456, Revision: 1234567, Term: 7}
+	return node.Read{Value: fsm.ValueOf(benchValue), Found: true, ModRevision: 123456, Revision: 1234567, Term: 7}
 }
 
 var benchValue = []byte(strings.Repeat("v", 128))
@@ -522,7 +523,7 @@ func TestReadsReachTheLeader(t *testing.T) {
 // For a linearizable read a follower asks the leader what it must have applied.
 func TestFollowerAsksForTheReadIndex(t *testing.T) {
 	leader, follower, _, url := pair(t, Reject)
-	follower.keys["a"] = node.Read{Value: []byte("1"), Found: true}
+	follower.keys["a"] = node.Read{Value: fsm.ValueOf([]byte("1")), Found: true}
 	follower.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
 		if o.Consistency == node.ReadStale {
 			return 0, nil

@@ -403,7 +403,7 @@ func TestCrossOriginRequests(t *testing.T) {
 			{"GET", "/key/a", ""},
 		} {
 			n := newFake("n1")
-			n.keys["a"] = node.Read{Value: []byte("1"), Found: true}
+			n.keys["a"] = node.Read{Value: fsm.ValueOf([]byte("1")), Found: true}
 			r := httptest.NewRequest(call.method, "http://node0:11000"+call.path, strings.NewReader(call.body))
 			r.Header.Set(c.header, c.value)
 			w := httptest.NewRecorder()

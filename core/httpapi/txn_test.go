@@ -171,7 +171,7 @@ func FuzzTxn(f *testing.F) {
 // The hand-written encoders produce what the wire types would.
 func TestKeyValueJSON(t *testing.T) {
 	// Reflection sets every field, so that a new one is tested too.
-	full := fsm.KeyValue{Key: "a", Value: []byte("<&>\u2028")}
+	full := fsm.KeyValue{Key: "a", Value: fsm.ValueOf([]byte("<&>\u2028"))}
 	for field, v := range reflect.ValueOf(&full).Elem().Fields() {
 		if v.IsZero() {
 			v.SetUint(uint64(field.Index[0]))
@@ -182,9 +182,9 @@ func TestKeyValueJSON(t *testing.T) {
 	}
 	for _, kv := range []fsm.KeyValue{
 		full,
-		{Key: "\xff", Value: []byte("a")},
-		{Key: "a", Value: []byte("\xff")},
-		{Key: "a", Value: []byte{}},
+		{Key: "\xff", Value: fsm.ValueOf([]byte("a"))},
+		{Key: "a", Value: fsm.ValueOf([]byte("\xff"))},
+		{Key: "a", Value: fsm.ValueOf([]byte{})},
 	} {
 		for _, withValue := range []bool{true, false} {
 			want := wireKeyValue(kv)

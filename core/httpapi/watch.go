@@ -241,7 +241,7 @@ func (p *poll) Changes(after fsm.Position) (fsm.Position, bool, error) {
 	size := 0
 	at, err := p.watch.Read(after, func(e fsm.Event) (enough bool) {
 		p.response.Events = append(p.response.Events, wireEvent(e))
-		size += len(e.Key) + len(e.Value)
+		size += len(e.Key) + e.Value.Len()
 		return size > pollBytes
 	})
 	if err != nil {

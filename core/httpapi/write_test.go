@@ -35,7 +35,7 @@ func TestPostKeys(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", k, got, v)
 			}
 		}
-		if n.proposed() != 1 || string(n.keys["a"].Value) != "1" || string(n.keys["b/../c"].Value) != "2" {
+		if n.proposed() != 1 || n.keys["a"].Value.String() != "1" || n.keys["b/../c"].Value.String() != "2" {
 			t.Errorf("got %d proposals and %v, want one with both keys", n.proposed(), n.keys)
 		}
 	}
@@ -180,7 +180,7 @@ func TestKeysInPaths(t *testing.T) {
 		"/key/a;b=c,d:e@f&g": "a;b=c,d:e@f&g",
 	} {
 		n.mu.Lock()
-		n.keys = map[string]node.Read{key: {Value: []byte("v"), Found: true}}
+		n.keys = map[string]node.Read{key: {Value: fsm.ValueOf([]byte("v")), Found: true}}
 		n.mu.Unlock()
 		for _, method := range []string{"GET", "DELETE"} {
 			resp, body := raw(t, addr(s), method, path)

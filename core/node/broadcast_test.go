@@ -24,7 +24,7 @@ func TestFollowersLearnOfALoneWrite(t *testing.T) {
 			net.put(leader, "k", value)
 			time.Sleep(2 * time.Millisecond)
 			for _, n := range nodes {
-				if got := string(n.Get([]byte("k")).Value); got != value {
+				if got := n.Get([]byte("k")).Value.String(); got != value {
 					t.Errorf("write %s: 2 ms later %s shows %q", value, n.ID(), got)
 				}
 			}
@@ -44,7 +44,7 @@ func TestSequentialWritesCarryCommitIndex(t *testing.T) {
 		}
 		time.Sleep(2 * time.Millisecond)
 		for _, n := range nodes {
-			if got, want := string(n.Get([]byte("k")).Value), fmt.Sprint(writes-1); got != want {
+			if got, want := n.Get([]byte("k")).Value.String(), fmt.Sprint(writes-1); got != want {
 				t.Errorf("2 ms later %s shows %q, want %q", n.ID(), got, want)
 			}
 		}
@@ -64,7 +64,7 @@ func TestFollowersLearnOfWritesWithShortPauses(t *testing.T) {
 			net.put(leader, "k", value)
 			time.Sleep(300 * time.Microsecond)
 			for _, n := range nodes {
-				if got := string(n.Get([]byte("k")).Value); got != value {
+				if got := n.Get([]byte("k")).Value.String(); got != value {
 					t.Errorf("write %s: 300 µs later %s shows %q", value, n.ID(), got)
 				}
 			}
@@ -92,7 +92,7 @@ func TestCommitBroadcastIsRetried(t *testing.T) {
 			value := fmt.Sprint(i)
 			net.put(leader, "k", value)
 			time.Sleep(20 * time.Millisecond)
-			if got := string(late.Get([]byte("k")).Value); got != value {
+			if got := late.Get([]byte("k")).Value.String(); got != value {
 				t.Errorf("write %s: 15 ms after it had the entry, %s shows %q", value, late.ID(), got)
 			}
 		}
@@ -164,7 +164,7 @@ func TestCommitsAreSentAsNotices(t *testing.T) {
 			net.put(leader, "k", value)
 			time.Sleep(2 * time.Millisecond)
 			for _, n := range nodes {
-				if got := string(n.Get([]byte("k")).Value); got != value {
+				if got := n.Get([]byte("k")).Value.String(); got != value {
 					t.Errorf("write %s: 2 ms later %s shows %q", value, n.ID(), got)
 				}
 			}

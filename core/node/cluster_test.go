@@ -211,7 +211,7 @@ func (net *network) put(n *testNode, key, value string) {
 func (net *network) awaitKey(n *testNode, key, value string) {
 	net.t.Helper()
 	net.await(fmt.Sprintf("%s on %s", key, n.ID()), func() bool {
-		return string(n.Get([]byte(key)).Value) == value
+		return n.Get([]byte(key)).Value.String() == value
 	})
 }
 

@@ -28,7 +28,7 @@ func TestKilledLeaderIsReplaced(t *testing.T) {
 					net.kill(l)
 					dead = append(dead, l)
 					for _, n := range nodes {
-						if n.up && string(n.Get([]byte("k0")).Value) != "v" {
+						if n.up && n.Get([]byte("k0")).Value.String() != "v" {
 							t.Errorf("%s cannot read k0 while there is no leader", n.ID())
 						}
 					}
@@ -81,7 +81,7 @@ func TestMinorityRefusesWrites(t *testing.T) {
 		if _, err := leader.Propose(ctx, write); !errors.Is(err, ErrNoLeader) {
 			t.Errorf("leaderless: got %v, want %v", err, ErrNoLeader)
 		}
-		if got := leader.Get([]byte("k")); string(got.Value) != "v" {
+		if got := leader.Get([]byte("k")); got.Value.String() != "v" {
 			t.Errorf("stale read: got %q, want %q", got.Value, "v")
 		}
 		ready := true
@@ -200,7 +200,7 @@ func TestUnreadableEntryStopsTheNode(t *testing.T) {
 		if !errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("a write after it: got %v, want %v", err, ErrUnknownOutcome)
 		}
-		if after, _ := n.state().Index(); after != before || string(n.Get([]byte("k")).Value) != "v" {
+		if after, _ := n.state().Index(); after != before || n.Get([]byte("k")).Value.String() != "v" {
 			t.Errorf("applied up to %d after the node had failed at %d", after, before)
 		}
 		if _, err := n.replica.Snapshot(); err == nil {

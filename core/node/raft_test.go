@@ -261,7 +261,7 @@ func TestWriteWaitsForLeadersDisk(t *testing.T) {
 		default:
 		}
 		for _, n := range []*testNode{leader, follower} {
-			if got := n.Get([]byte("k")).Value; string(got) != "old" {
+			if got := n.Get([]byte("k")).Value; got.String() != "old" {
 				t.Errorf("%s shows %q, which is not on the leader's disk", n.ID(), got)
 			}
 		}

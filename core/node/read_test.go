@@ -185,7 +185,7 @@ func TestDeposedLeaderServesNothingNew(t *testing.T) {
 		}
 		net.heal(old)
 		if _, err := old.read(t, time.Minute, ReadOptions{Consistency: ReadLinearizable, AskLeader: net.readIndexOf(nodes)}); err == nil {
-			if got := old.Get([]byte("k")); string(got.Value) != "v2" {
+			if got := old.Get([]byte("k")); got.Value.String() != "v2" {
 				t.Errorf("a linearizable read shows %q", got.Value)
 			}
 		}
@@ -240,7 +240,7 @@ func TestNewLeaderWaitsForItsFirstCommand(t *testing.T) {
 		})
 		for _, level := range []Consistency{ReadLeader, ReadLinearizable} {
 			_, err := leader.read(t, 200*time.Millisecond, ReadOptions{Consistency: level})
-			if got := leader.Get([]byte("k")); err == nil && string(got.Value) != "v2" {
+			if got := leader.Get([]byte("k")); err == nil && got.Value.String() != "v2" {
 				t.Errorf("a %v read shows %q after v2 was acknowledged", level, got.Value)
 			}
 		}

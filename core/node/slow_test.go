@@ -106,7 +106,7 @@ func TestAgeOnALateLink(t *testing.T) {
 				for i := range 4 {
 					value := fmt.Sprint(i)
 					net.put(leader, "k", value)
-					for written := time.Now(); string(follower.Get([]byte("k")).Value) != value; time.Sleep(20 * time.Millisecond) {
+					for written := time.Now(); follower.Get([]byte("k")).Value.String() != value; time.Sleep(20 * time.Millisecond) {
 						if age, err := follower.read(t, time.Second, ReadOptions{}); err != nil || age < time.Since(written) {
 							t.Fatalf("the state lacks a write of %v ago, and its age is %v (%v)", time.Since(written), age, err)
 						}

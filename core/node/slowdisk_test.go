@@ -116,7 +116,7 @@ func TestHungLeaderAnswersItsWrites(t *testing.T) {
 				if moved, ok := errors.AsType[*NotLeaderError](err); err != nil && (!ok || moved.Leader.ID != leader.ID()) {
 					t.Fatalf("%d nodes: write %d got %v, want success or a referral to %s", size, i, err, leader.ID())
 				}
-				if value := leader.Get(fmt.Append(nil, i)).Value; (len(value) > 0) != (err == nil) {
+				if value := leader.Get(fmt.Append(nil, i)).Value; (value.Len() > 0) != (err == nil) {
 					t.Fatalf("%d nodes: write %d got error %v, and the new leader has %q", size, i, err, value)
 				}
 			}

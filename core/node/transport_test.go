@@ -92,7 +92,7 @@ func TestReturningMemberCatchesUpImmediately(t *testing.T) {
 			time.Sleep(time.Minute + time.Duration(i)*2*time.Second)
 			net.heal(away)
 			time.Sleep(time.Second)
-			if got := string(away.Get([]byte("k")).Value); got != value {
+			if got := away.Get([]byte("k")).Value.String(); got != value {
 				t.Errorf("a second after its return %s shows %q, want %q", away.ID(), got, value)
 			}
 		}

@@ -30,7 +30,7 @@ func TestChunksAreShared(t *testing.T) {
 		encoded++
 		return fmt.Appendln(b, e.Key), nil
 	})
-	others := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value...), nil })
+	others := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value.Bytes()...), nil })
 	n.Put(t, "a1", "b", "a2")
 	watches := []*Watch{join(t, h, fsm.Prefix("a")), join(t, h, fsm.Prefix("a"))}
 	for _, w := range watches {
@@ -149,7 +149,7 @@ func TestChunksOfWholeRevisions(t *testing.T) {
 func TestCacheDoesNotOutliveHistory(t *testing.T) {
 	n := feedtest.New()
 	h := NewHub(n, Limits{Watches: 10})
-	values := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value...), nil })
+	values := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return append(b, e.Value.Bytes()...), nil })
 	n.Put(t, "secret")
 	n.Put(t, "secret")
 	first, second := join(t, h, fsm.Range{}), join(t, h, fsm.Range{})

@@ -33,6 +33,7 @@ grep -v '^#' >"$work/intended" <<'END'
 # The manual shows none of these.
 ^core/httpapi: \(\*Handler\)\.(CallerOf|ForwardWrite|MayEnforce|ReadBarrier|WatchGroup|Watches): removed
 ^core/httpapi: (AnswerError|ErrCertificate|Feed|Node\.Leases): removed
+^core/node: Read\.Value: changed from \[\]byte to
 ^core/node: (Registry\.MinVersion|Status\.Source): removed
 # These were deprecated.
 ^client/api: HiddenFigures: removed

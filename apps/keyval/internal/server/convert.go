@@ -128,9 +128,9 @@ func (c *conversion) prepare(ctx context.Context, settings *commandpb.Settings) 
 		if err != nil {
 			return err
 		}
-		longestKey, longestValue = max(longestKey, uint64(len(kv.Key))), max(longestValue, uint64(len(kv.Value)))
+		longestKey, longestValue = max(longestKey, uint64(len(kv.Key))), max(longestValue, uint64(kv.Value.Len()))
 		b = append(b[:0], kv.Key...)
-		for _, n := range []uint64{xxhash.Sum64(kv.Value), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
+		for _, n := range []uint64{xxhash.Sum64(kv.Value.Bytes()), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
 			b = binary.BigEndian.AppendUint64(b, n)
 		}
 		_, _ = sum.Write(b) // never fails

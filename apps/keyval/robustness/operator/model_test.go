@@ -233,6 +233,6 @@ func (r *round) load(backup string) *fsm.State {
 func lacking(state *fsm.State, keys []string) []string {
 	return slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 		kv, _, found := state.Get([]byte(key))
-		return found && string(kv.Value) == key
+		return found && kv.Value.String() == key
 	})
 }

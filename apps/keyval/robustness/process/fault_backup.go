@@ -73,7 +73,7 @@ func contents(file []byte) (revision uint64, items []check.Item, err error) {
 			return 0, nil, err
 		}
 		for _, kv := range page.Items {
-			items = append(items, check.Item{Key: kv.Key, Value: string(kv.Value), Leased: kv.Lease != 0})
+			items = append(items, check.Item{Key: kv.Key, Value: kv.Value.String(), Leased: kv.Lease != 0})
 		}
 		if q.From, q.Revision = page.Next, page.Revision; q.From == "" {
 			return page.Revision, items, nil

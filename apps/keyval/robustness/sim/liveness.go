@@ -219,7 +219,7 @@ func (w *watch) readStale() {
 		ctx, cancel := context.WithTimeout(w.episode.ctx, time.Millisecond)
 		_, err := p.node.ReadBarrier(ctx, node.ReadOptions{MaxStale: maxStale})
 		cancel()
-		value, unwritten := strconv.Atoi(string(p.node.Get([]byte(counterKey)).Value))
+		value, unwritten := strconv.Atoi(p.node.Get([]byte(counterKey)).Value.String())
 		if err != nil || unwritten != nil {
 			continue
 		}

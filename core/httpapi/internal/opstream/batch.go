@@ -283,7 +283,7 @@ func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fiel
 		return s.fail(number, &NoKeyError{key}, slices.Clone(fields)).Append(b)
 	}
 	fields = append(strconv.AppendUint(append(fields, "\n"+etag+`: "`...), read.ModRevision, 10), '"')
-	answer := mux.Result{Number: number, Status: http.StatusOK, Fields: fields, Body: read.Value}
+	answer := mux.Result{Number: number, Status: http.StatusOK, Fields: fields, Body: read.Value.Bytes()}
 	return answer.Append(b)
 }
 

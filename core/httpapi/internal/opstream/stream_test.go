@@ -28,9 +28,11 @@ import (
 // fakeNode has no leader.
 type fakeNode struct{}
 
-func (fakeNode) Limits() fsm.Limits       { return fsm.New().Limits() }
-func (fakeNode) Term() uint64             { return 7 }
-func (fakeNode) Get(key []byte) node.Read { return node.Read{Found: string(key) == "a", Value: key} }
+func (fakeNode) Limits() fsm.Limits { return fsm.New().Limits() }
+func (fakeNode) Term() uint64       { return 7 }
+func (fakeNode) Get(key []byte) node.Read {
+	return node.Read{Found: string(key) == "a", Value: fsm.ValueOf(key)}
+}
 
 func (fakeNode) ReadBarrier(context.Context, node.ReadOptions) (time.Duration, error) { return 0, nil }
 

@@ -125,7 +125,7 @@ func countWith(t *testing.T, a *Archive, value string) (n int) {
 				state := must(fsm.Restore(plain))
 				for revision := range state.Revision() {
 					kv, _, _ := state.GetAt([]byte("secret"), revision+1)
-					texts = append(texts, kv.Value)
+					texts = append(texts, kv.Value.Bytes())
 				}
 			} else {
 				for _, r := range must(new(segmentDecoder).decode(o, must(io.ReadAll(plain)))) {

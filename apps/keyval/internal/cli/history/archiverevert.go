@@ -174,10 +174,8 @@ func (r *archiveReverter) readArchived(state *fsm.State, scope fsm.Range) (rewri
 			if !r.selects(kv.Key) {
 				continue
 			}
-			if kv.Value == nil { // nil would mean that it was left out
-				kv.Value = []byte{}
-			}
-			keys[kv.Key] = &api.KeyValue{Key: kv.Key, Value: kv.Value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version}
+			value := kv.Value.AppendTo([]byte{}) // nil would mean that it was left out
+			keys[kv.Key] = &api.KeyValue{Key: kv.Key, Value: value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version}
 			if kv.Lease != 0 {
 				keys[kv.Key].Lease = strconv.FormatUint(kv.Lease, 10)
 			}

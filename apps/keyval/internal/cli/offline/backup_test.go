@@ -48,7 +48,7 @@ func TestBackup(t *testing.T) {
 			mustDo(t, err)
 			state, err := fsm.Restore(bytes.NewReader(b))
 			mustDo(t, err)
-			if kv, _, _ := state.Get([]byte("key25")); string(kv.Value) != "value" || state.ClusterID() != "c1" {
+			if kv, _, _ := state.Get([]byte("key25")); kv.Value.String() != "value" || state.ClusterID() != "c1" {
 				t.Errorf("got key25=%q in cluster %q, want value in c1", kv.Value, state.ClusterID())
 			}
 		})

@@ -241,7 +241,7 @@ func (i *etcdImport) compose(ctx context.Context, to io.Writer, from etcdsource.
 		if err != nil {
 			return nil, err
 		}
-		longest, keys = max(longest, len(kv.Value)), keys+1
+		longest, keys = max(longest, kv.Value.Len()), keys+1
 		show.Update(keys)
 	}
 	leases, err := from.Leases(ctx)
@@ -353,7 +353,7 @@ func (i *etcdImport) mergeKeys(ctx context.Context, from etcdsource.Contents) er
 		if err == nil && kv.Lease != 0 {
 			leased++
 		} else if err == nil {
-			err = to.add(ctx, client.OpPut(kv.Key, kv.Value))
+			err = to.add(ctx, client.OpPut(kv.Key, kv.Value.Bytes()))
 		}
 		if errors.Is(err, etcdsource.ErrCompacted) || errors.Is(err, client.ErrUnauthorized) {
 			return err // the callers start over, or explain how to log in
@@ -384,12 +384,12 @@ func newDigest() *digest { return &digest{sum: xxhash.New()} }
 func (d *digest) add(kv fsm.KeyValue) {
 	d.keys++
 	d.buf = binary.AppendUvarint(d.buf[:0], uint64(len(kv.Key)))
-	for _, n := range []uint64{uint64(len(kv.Value)), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
+	for _, n := range []uint64{uint64(kv.Value.Len()), kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease} {
 		d.buf = binary.AppendUvarint(d.buf, n)
 	}
 	d.buf = append(d.buf, kv.Key...)
 	_, _ = d.sum.Write(d.buf) // never fails
-	_, _ = d.sum.Write(kv.Value)
+	_, _ = d.sum.Write(kv.Value.Bytes())
 }
 
 func (d *digest) equals(other *digest) bool {
@@ -400,7 +400,7 @@ func (d *digest) equals(other *digest) bool {
 func stored(kv api.KeyValue) fsm.KeyValue {
 	lease, _ := strconv.ParseUint(kv.Lease, 10, 64) // 0 for none
 	return fsm.KeyValue{
-		Key: kv.Key, Value: kv.Value, CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: lease,
+		Key: kv.Key, Value: fsm.ValueOf(kv.Value), CreateRevision: kv.CreateRevision, ModRevision: kv.ModRevision, Version: kv.Version, Lease: lease,
 	}
 }
 
@@ -477,7 +477,7 @@ func (i *etcdImport) compare(ctx context.Context, read func(visit func(fsm.KeyVa
 		case !more || here.Key != kv.Key:
 			c.Added++
 			return nil
-		case bytes.Equal(here.Value, kv.Value) && !losesLease:
+		case bytes.Equal(here.Value, kv.Value.Bytes()) && !losesLease:
 			c.Same++
 		default:
 			c.Changed++

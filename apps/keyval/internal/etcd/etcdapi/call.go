@@ -79,8 +79,11 @@ func (s *Server) serveUnary(ctx context.Context, request any, info *grpc.UnarySe
 	if err := s.needsLeader(ctx); err != nil {
 		return nil, err
 	}
-	if info.FullMethod == pb.Lease_LeaseLeases_FullMethodName {
+	switch info.FullMethod {
+	case pb.Lease_LeaseLeases_FullMethodName:
 		ctx = context.WithValue(ctx, untilSentKey{}, ctx)
+	case pb.KV_Range_FullMethodName:
+		handler = s.serveRange
 	}
 	if !longLived[info.FullMethod] {
 		return s.serve(ctx, info.FullMethod, request, handler)

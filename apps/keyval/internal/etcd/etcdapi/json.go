@@ -122,7 +122,7 @@ func (s *Server) serveJSONCall(w http.ResponseWriter, r *http.Request, c *jsonCa
 	case err != nil:
 		answerError(w, err)
 	default:
-		answerJSON(w, answer.(proto.Message))
+		answerJSON(w, answer)
 	}
 }
 

@@ -282,8 +282,8 @@ type rangeReceiver struct {
 
 func (r rangeReceiver) Context() context.Context { return r.ctx }
 
-func (r rangeReceiver) Send(part *pb.RangeStreamResponse) error {
-	r.receive(part.RangeResponse)
+func (r rangeReceiver) SendMsg(part any) error {
+	r.receive(part.(rangePart).unpacked())
 	return nil
 }
 

@@ -215,12 +215,13 @@ func (s *Server) hashAt(ctx context.Context, revision uint64, empty bool) (hash 
 func hashOn(hash uint32, kv *fsm.KeyValue) uint32 {
 	var space [64]byte
 	b := space[:0]
-	for _, n := range []uint64{kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, uint64(len(kv.Key)), uint64(len(kv.Value))} {
+	for _, n := range []uint64{kv.CreateRevision, kv.ModRevision, kv.Version, kv.Lease, uint64(len(kv.Key)), uint64(kv.Value.Len())} {
 		b = binary.AppendUvarint(b, n)
 	}
 	hash = crc32.Update(hash, castagnoli, b)
 	hash = crc32.Update(hash, castagnoli, []byte(kv.Key))
-	return crc32.Update(hash, castagnoli, kv.Value)
+	kv.Value.Use(func(value []byte) { hash = crc32.Update(hash, castagnoli, value) })
+	return hash
 }
 
 // Hash implements pb.MaintenanceServer.

@@ -45,8 +45,18 @@ func checkRange(r *pb.RangeRequest) error {
 	return nil
 }
 
-// Range implements pb.KVServer.
+// Range implements pb.KVServer. Calls from clients go to [Server.serveRange] instead.
 func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+	answer, err := s.serveRange(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return answer.(*rangeAnswer).unpacked(), nil
+}
+
+// serveRange is a [grpc.UnaryHandler] that returns a *[rangeAnswer].
+func (s *Server) serveRange(ctx context.Context, request any) (any, error) {
+	r := request.(*pb.RangeRequest)
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
@@ -61,7 +71,7 @@ func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 }
 
 // readWithRetry calls read, and retries if the newest revision is compacted during the read.
-func (s *Server) readWithRetry(ctx context.Context, r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.RangeResponse, error) {
+func (s *Server) readWithRetry(ctx context.Context, r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeAnswer, error) {
 	for {
 		answer, err := s.read(r, keys, count)
 		if r.Revision > 0 || !errors.As(err, new(*fsm.CompactedError)) || ctx.Err() != nil {
@@ -106,7 +116,7 @@ func (s *Server) nodeRevision(revision int64) (uint64, error) {
 
 // read serves r from this node's state. count is the number of keys in the range, which is known
 // only for the later parts of a stream, or else 0.
-func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.RangeResponse, error) {
+func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeAnswer, error) {
 	at, err := s.nodeRevision(r.Revision)
 	if count > 0 { // the stream continues for as long as the node has its revision
 		at, err = uint64(r.Revision)-1, nil
@@ -115,7 +125,7 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.Ran
 	case err != nil:
 		return nil, err
 	case r.Revision == 1: // before the first write; to the node, revision 0 would mean the newest
-		return &pb.RangeResponse{Header: s.header(s.node.Revision())}, nil
+		return &rangeAnswer{header: s.header(s.node.Revision())}, nil
 	case len(r.RangeEnd) == 0 && !filters(r) && !r.CountOnly:
 		return s.readOne(r, at)
 	case r.CountOnly:
@@ -123,7 +133,7 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.Ran
 		if r.Revision > 0 {
 			now = s.node.Revision()
 		}
-		return &pb.RangeResponse{Header: s.header(now), Count: int64(n)}, err
+		return &rangeAnswer{header: s.header(now), count: int64(n)}, err
 	}
 	items, more, at, err := s.list(r, keys, at)
 	if err != nil {
@@ -140,35 +150,30 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*pb.Ran
 	if r.Revision > 0 {
 		at = s.node.Revision()
 	}
-	answer.Header = s.header(at)
+	answer.header = s.header(at)
 	return answer, nil
 }
 
-func (s *Server) readOne(r *pb.RangeRequest, at uint64) (*pb.RangeResponse, error) {
+func (s *Server) readOne(r *pb.RangeRequest, at uint64) (*rangeAnswer, error) {
 	got := s.node.Get(r.Key)
-	answer := &pb.RangeResponse{Header: s.header(got.Revision)}
+	answer := &rangeAnswer{header: s.header(got.Revision), keysOnly: r.KeysOnly}
 	if r.Revision > 0 {
 		var err error
 		if got, err = s.node.GetAt(r.Key, at); err != nil {
 			return nil, err
 		}
 	}
-	if !got.Found {
-		return answer, nil
+	if got.Found {
+		answer.items, answer.count = []fsm.KeyValue{foundAs(r.Key, got)}, 1
 	}
-	kv := foundAs(r.Key, got)
-	if r.KeysOnly {
-		kv.Value = nil
-	}
-	answer.Kvs, answer.Count = []*mvccpb.KeyValue{kv}, 1
 	return answer, nil
 }
 
-// foundAs converts a key that was found to etcd's form.
-func foundAs(key []byte, r node.Read) *mvccpb.KeyValue {
-	return &mvccpb.KeyValue{
-		Key: key, Value: r.Value, Lease: int64(r.Lease),
-		CreateRevision: etcdRevision(r.CreateRevision), ModRevision: etcdRevision(r.ModRevision), Version: int64(r.Version),
+// foundAs returns the version that a read of key has found.
+func foundAs(key []byte, r node.Read) fsm.KeyValue {
+	return fsm.KeyValue{
+		Key: string(key), Value: r.Value, Lease: r.Lease,
+		CreateRevision: r.CreateRevision, ModRevision: r.ModRevision, Version: r.Version,
 	}
 }
 
@@ -213,9 +218,9 @@ func filters(r *pb.RangeRequest) bool {
 }
 
 // answerRange filters, sorts and truncates items. Count is the number of keys in the range.
-func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *pb.RangeResponse {
+func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *rangeAnswer {
 	if r.CountOnly {
-		return &pb.RangeResponse{Count: int64(count)}
+		return &rangeAnswer{count: int64(count)}
 	}
 	more := r.Limit > 0 && uint64(len(items)) < count && !filters(r)
 	if filters(r) {
@@ -231,13 +236,7 @@ func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *pb.Ran
 	if r.Limit > 0 && int64(len(items)) > r.Limit {
 		items, more = items[:r.Limit], true
 	}
-	answer := &pb.RangeResponse{Kvs: keyValues(items), Count: int64(count), More: more}
-	if r.KeysOnly {
-		for _, kv := range answer.Kvs {
-			kv.Value = nil
-		}
-	}
-	return answer
+	return &rangeAnswer{items: items, keysOnly: r.KeysOnly, count: int64(count), more: more}
 }
 
 func outside(revision, least, limit int64) bool {
@@ -250,7 +249,7 @@ func orderOf(r *pb.RangeRequest) func(a, b fsm.KeyValue) int {
 		pb.RangeRequest_VERSION: func(a, b fsm.KeyValue) int { return cmp.Compare(a.Version, b.Version) },
 		pb.RangeRequest_CREATE:  func(a, b fsm.KeyValue) int { return cmp.Compare(a.CreateRevision, b.CreateRevision) },
 		pb.RangeRequest_MOD:     func(a, b fsm.KeyValue) int { return cmp.Compare(a.ModRevision, b.ModRevision) },
-		pb.RangeRequest_VALUE:   func(a, b fsm.KeyValue) int { return bytes.Compare(a.Value, b.Value) },
+		pb.RangeRequest_VALUE:   func(a, b fsm.KeyValue) int { return a.Value.Compare(b.Value) },
 	}[r.SortTarget]
 	if r.SortOrder == pb.RangeRequest_DESCEND {
 		return func(a, b fsm.KeyValue) int { return by(b, a) }
@@ -258,10 +257,10 @@ func orderOf(r *pb.RangeRequest) func(a, b fsm.KeyValue) int {
 	return by
 }
 
-// keyValue converts a key to etcd's form. The result shares the state's memory.
+// keyValue converts a key to etcd's form. Its value must not be modified.
 func keyValue(kv *fsm.KeyValue) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{
-		Key: []byte(kv.Key), Value: kv.Value, Lease: int64(kv.Lease),
+		Key: []byte(kv.Key), Value: kv.Value.Bytes(), Lease: int64(kv.Lease),
 		CreateRevision: etcdRevision(kv.CreateRevision), ModRevision: etcdRevision(kv.ModRevision), Version: int64(kv.Version),
 	}
 }
@@ -302,7 +301,7 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 		if err != nil {
 			return err
 		}
-		return stream.Send(&pb.RangeStreamResponse{RangeResponse: answer})
+		return stream.SendMsg(rangePart{answer})
 	}
 	part := proto.CloneOf(r)
 	var header *pb.ResponseHeader
@@ -319,25 +318,25 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 			return err
 		}
 		if header == nil {
-			header = answer.Header
+			header = answer.header
 		}
 		if part.Revision <= 0 {
 			part.Revision = header.Revision
 		}
-		sent += int64(len(answer.Kvs))
-		last := r.CountOnly || !answer.More || sent == r.Limit
-		if size := proto.Size(answer); last {
+		sent += int64(len(answer.items))
+		last := r.CountOnly || !answer.more || sent == r.Limit
+		if last {
 			// Clients watch from the revision after this one, so it must be that of the first
 			// part. A newer one would hide the writes since then.
-			answer.Header = header
-			answer.Count += sent - int64(len(answer.Kvs))
+			answer.header = header
+			answer.count += sent - int64(len(answer.items))
 		} else {
-			part.Key = slices.Concat(answer.Kvs[len(answer.Kvs)-1].Key, []byte{0})
-			left = uint64(answer.Count) - uint64(len(answer.Kvs))
-			answer.Header, answer.Count, answer.More = nil, 0, false
-			limit = min(2*limit, max(1, limit*partBytes/int64(size)))
+			part.Key = append([]byte(answer.items[len(answer.items)-1].Key), 0)
+			left = uint64(answer.count) - uint64(len(answer.items))
+			answer.header, answer.count, answer.more = nil, 0, false
+			limit = min(2*limit, max(1, limit*partBytes/int64(answer.itemsSize())))
 		}
-		if err := stream.Send(&pb.RangeStreamResponse{RangeResponse: answer}); err != nil || last {
+		if err := stream.SendMsg(rangePart{answer}); err != nil || last {
 			return err
 		}
 	}

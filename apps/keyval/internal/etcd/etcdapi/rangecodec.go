@@ -6,17 +6,17 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// A long range is encoded as a list of buffers in which the values are the state's own memory.
-// Copying them into one message would need as much memory again for each such request, and the
-// garbage collections that follow would delay writes.
+// A range is encoded as a list of buffers in which the values are the state's own memory, and a packed
+// one is unpacked only when the connection takes it. Copying them into one message would need as much
+// memory again for each such request, and the garbage collections that follow would delay writes.
 const (
-	// sharedKeys is the number of keys from which a response is encoded this way.
-	sharedKeys = 64
 	// sharedValue is the size from which a value is shared. Copying a smaller one is cheaper.
 	sharedValue = 256
-	// textBytes is the size of the buffers that hold everything else.
+	// textBytes is the largest size of the buffers that hold everything else.
 	textBytes = 16 << 10
 	// keyOverhead bounds the tags and numbers of one key.
 	keyOverhead = 80
@@ -35,42 +35,66 @@ const (
 	fieldLease   = 6
 )
 
-// longRange returns the range in a response if it has many keys, and otherwise nil. streamed
-// reports whether the response is a part of a stream.
-func longRange(response any) (r *pb.RangeResponse, streamed bool) {
-	switch m := response.(type) {
-	case *pb.RangeResponse:
-		r = m
-	case *pb.RangeStreamResponse:
-		r, streamed = m.GetRangeResponse(), true
-	}
-	if len(r.GetKvs()) < sharedKeys {
-		return nil, false
-	}
-	return r, streamed
+// rangeAnswer is a pb.RangeResponse whose values are still those of the state.
+type rangeAnswer struct {
+	header   *pb.ResponseHeader
+	items    []fsm.KeyValue
+	keysOnly bool
+	more     bool
+	count    int64
 }
 
-// encodeRange returns the bytes that proto.Marshal would. The values must not change afterwards.
-func encodeRange(r *pb.RangeResponse, streamed bool) (mem.BufferSlice, error) {
-	var e rangeEncoder
-	shared := 0
-	for _, kv := range r.Kvs {
-		if len(kv.Value) >= sharedValue {
-			shared++
-		}
+// rangePart is a pb.RangeStreamResponse.
+type rangePart struct{ *rangeAnswer }
+
+// into converts the part, for transports other than gRPC.
+func (p rangePart) into(m proto.Message) error {
+	m.(*pb.RangeStreamResponse).RangeResponse = p.unpacked()
+	return nil
+}
+
+// item returns an item as the client gets it.
+func (a *rangeAnswer) item(i int) fsm.KeyValue {
+	kv := a.items[i]
+	if a.keysOnly {
+		kv.Value = fsm.Value{}
 	}
-	e.buffers = make(mem.BufferSlice, 0, 2*shared+len(r.Kvs)/sharedKeys+2)
+	return kv
+}
+
+// unpacked returns the whole message.
+func (a *rangeAnswer) unpacked() *pb.RangeResponse {
+	r := &pb.RangeResponse{Header: a.header, Kvs: make([]*mvccpb.KeyValue, len(a.items)), More: a.more, Count: a.count}
+	for i := range a.items {
+		r.Kvs[i] = keyValue(new(a.item(i)))
+	}
+	return r
+}
+
+// itemsSize returns the length of the encoded items.
+func (a *rangeAnswer) itemsSize() (size int) {
+	for i := range a.items {
+		size += lengthSize(keySize(new(a.item(i))))
+	}
+	return size
+}
+
+// encode returns the bytes that proto.Marshal would, for a RangeResponse or, if streamed, a RangeStreamResponse.
+func (a *rangeAnswer) encode(streamed bool) (mem.BufferSlice, error) {
+	header, end := &pb.RangeResponse{Header: a.header}, &pb.RangeResponse{More: a.more, Count: a.count}
+	size := proto.Size(header) + a.itemsSize() + proto.Size(end)
+	e := rangeEncoder{text: make([]byte, 0, min(size, sharedValue)+keyOverhead), left: size}
 	if streamed {
-		e.text = appendLength(nil, fieldStreamedRange, proto.Size(r))
+		e.text = appendLength(e.text, fieldStreamedRange, size)
 	}
 	var err error
-	if e.text, err = (proto.MarshalOptions{}).MarshalAppend(e.text, &pb.RangeResponse{Header: r.Header}); err != nil {
+	if e.text, err = (proto.MarshalOptions{}).MarshalAppend(e.text, header); err != nil {
 		return nil, err
 	}
-	for _, kv := range r.Kvs {
-		e.key(kv)
+	for i := range a.items {
+		e.key(new(a.item(i)))
 	}
-	if e.text, err = (proto.MarshalOptions{}).MarshalAppend(e.text, &pb.RangeResponse{More: r.More, Count: r.Count}); err != nil {
+	if e.text, err = (proto.MarshalOptions{}).MarshalAppend(e.text, end); err != nil {
 		return nil, err
 	}
 	e.flush()
@@ -81,6 +105,7 @@ func encodeRange(r *pb.RangeResponse, streamed bool) (mem.BufferSlice, error) {
 type rangeEncoder struct {
 	buffers mem.BufferSlice
 	text    []byte // follows the buffers
+	left    int    // bounds the text that is still to come
 }
 
 // flush ends a buffer. The next one continues in the same array.
@@ -90,28 +115,86 @@ func (e *rangeEncoder) flush() {
 	}
 }
 
-func (e *rangeEncoder) key(kv *mvccpb.KeyValue) {
-	if most := keyOverhead + len(kv.Key) + sharedValue; cap(e.text)-len(e.text) < most {
+func (e *rangeEncoder) key(kv *fsm.KeyValue) {
+	size, shared := keySize(kv), 0
+	if kv.Value.Len() >= sharedValue {
+		shared = kv.Value.Len()
+	}
+	e.left -= shared
+	if need := lengthSize(size) - shared; cap(e.text)-len(e.text) < need {
 		e.flush()
-		e.text = make([]byte, 0, max(most, textBytes))
+		e.text = make([]byte, 0, max(need, min(e.left, textBytes)))
 	}
-	b := appendLength(e.text, fieldRangeKeys, proto.Size(kv))
-	if len(kv.Key) > 0 {
-		b = append(appendLength(b, fieldKey, len(kv.Key)), kv.Key...)
+	if shared == 0 {
+		e.text = appendKeyValue(e.text, fieldRangeKeys, kv)
+		return
 	}
-	b = appendNumber(b, fieldCreate, kv.CreateRevision)
-	b = appendNumber(b, fieldMod, kv.ModRevision)
-	b = appendNumber(b, fieldVersion, kv.Version)
-	if len(kv.Value) > 0 {
-		b = appendLength(b, fieldValue, len(kv.Value))
+	e.text = appendUpToValue(e.text, fieldRangeKeys, kv)
+	e.flush()
+	e.buffers = append(e.buffers, valueBuffer{value: kv.Value})
+	e.text = appendNumber(e.text, fieldLease, int64(kv.Lease))
+}
+
+// appendKeyValue appends a field with a KeyValue.
+func appendKeyValue(b []byte, field protowire.Number, kv *fsm.KeyValue) []byte {
+	return appendNumber(kv.Value.AppendTo(appendUpToValue(b, field, kv)), fieldLease, int64(kv.Lease))
+}
+
+func appendUpToValue(b []byte, field protowire.Number, kv *fsm.KeyValue) []byte {
+	b = appendLength(b, field, keySize(kv))
+	b = append(appendLength(b, fieldKey, len(kv.Key)), kv.Key...)
+	b = appendNumber(b, fieldCreate, createRevision(kv))
+	b = appendNumber(b, fieldMod, etcdRevision(kv.ModRevision))
+	b = appendNumber(b, fieldVersion, int64(kv.Version))
+	if kv.Value.Len() > 0 {
+		b = appendLength(b, fieldValue, kv.Value.Len())
 	}
-	if e.text = b; len(kv.Value) < sharedValue {
-		e.text = append(e.text, kv.Value...)
-	} else {
-		e.flush()
-		e.buffers = append(e.buffers, mem.SliceBuffer(kv.Value))
+	return b
+}
+
+// createRevision returns etcd's create revision, which is 0 for a deletion.
+func createRevision(kv *fsm.KeyValue) int64 {
+	if kv.CreateRevision == 0 {
+		return 0
 	}
-	e.text = appendNumber(e.text, fieldLease, kv.Lease)
+	return etcdRevision(kv.CreateRevision)
+}
+
+// valueBuffer is a [mem.Buffer] that unpacks its value when it is read. gRPC calls the unexported methods of
+// that interface only on buffers that it has received.
+type valueBuffer struct {
+	mem.Buffer
+	value fsm.Value
+}
+
+func (b valueBuffer) ReadOnlyData() []byte { return b.value.Bytes() }
+func (b valueBuffer) Len() int             { return b.value.Len() }
+func (valueBuffer) Ref()                   {}
+func (valueBuffer) Free()                  {}
+
+func (b valueBuffer) Slice(start, end int) mem.Buffer {
+	return mem.SliceBuffer(b.value.Bytes()[start:end])
+}
+
+// keySize returns the length of an encoded KeyValue.
+func keySize(kv *fsm.KeyValue) int {
+	size := lengthSize(len(kv.Key)) + numberSize(createRevision(kv)) + numberSize(etcdRevision(kv.ModRevision)) +
+		numberSize(int64(kv.Version)) + numberSize(int64(kv.Lease))
+	if kv.Value.Len() > 0 {
+		size += lengthSize(kv.Value.Len())
+	}
+	return size
+}
+
+// lengthSize returns the size of a field of n bytes, with its tag and its length.
+func lengthSize(n int) int { return 1 + protowire.SizeBytes(n) }
+
+// numberSize returns the size of what [appendNumber] appends.
+func numberSize(n int64) int {
+	if n == 0 {
+		return 0
+	}
+	return 1 + protowire.SizeVarint(uint64(n))
 }
 
 // appendLength appends the tag and the length of a field of n bytes.

@@ -2,40 +2,49 @@ package etcdapi
 
 import (
 	"bytes"
-	"math"
+	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
 func TestLargeRangeIsEncodedWithoutCopyingValues(t *testing.T) {
 	for _, m := range []struct {
 		message proto.Message
 		fields  int
-	}{{&mvccpb.KeyValue{}, 6}, {&pb.RangeResponse{}, 4}, {&pb.RangeStreamResponse{}, 1}} {
+	}{{&mvccpb.KeyValue{}, 6}, {&mvccpb.Event{}, 3}, {&pb.RangeResponse{}, 4}, {&pb.RangeStreamResponse{}, 1}} {
 		if d := m.message.ProtoReflect().Descriptor(); d.Fields().Len() != m.fields {
-			t.Errorf("%s has %d fields, but encodeRange writes %d", d.Name(), d.Fields().Len(), m.fields)
+			t.Errorf("%s has %d fields, but its encoder writes %d", d.Name(), d.Fields().Len(), m.fields)
 		}
 	}
-	r := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 7}, More: true, Count: 1000}
+	r := &rangeAnswer{header: &pb.ResponseHeader{Revision: 7}, more: true, count: 1000}
 	values := map[*byte]bool{}
-	for i := range int64(2 * sharedValue) {
-		kv := &mvccpb.KeyValue{
-			Key: bytes.Repeat([]byte{'k'}, int(i%5*i%7*textBytes/5)), Value: bytes.Repeat([]byte{byte(i)}, int(i)),
-			CreateRevision: i, ModRevision: i << 40, Version: i % 3, Lease: i % 2 * math.MinInt64,
-		}
-		if r.Kvs = append(r.Kvs, kv); i >= sharedValue {
-			values[&kv.Value[0]] = true
+	for i := range uint64(2 * sharedValue) {
+		value := bytes.Repeat([]byte{byte(i)}, int(i))
+		r.items = append(r.items, fsm.KeyValue{
+			Key: strings.Repeat("k", 1+int(i%5*i%7*textBytes/5)), Value: fsm.ValueOf(value),
+			CreateRevision: i + 1, ModRevision: i << 40, Version: i % 3, Lease: i % 2 << 63,
+		})
+		if i >= sharedValue {
+			values[&value[0]] = true
 		}
 	}
-	for _, m := range []proto.Message{r, &pb.RangeStreamResponse{RangeResponse: r}, &pb.RangeResponse{Kvs: r.Kvs}} {
+	bare, keys := &rangeAnswer{items: r.items}, &rangeAnswer{items: r.items, keysOnly: true}
+	for answer, m := range map[any]proto.Message{
+		r: r.unpacked(), bare: bare.unpacked(), keys: keys.unpacked(), rangePart{r}: &pb.RangeStreamResponse{RangeResponse: r.unpacked()},
+	} {
 		want, err := proto.Marshal(m)
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := newCodec(nil).Marshal(m)
+		got, err := newCodec(nil).Marshal(answer)
 		if err != nil || !bytes.Equal(got.Materialize(), want) {
 			t.Fatalf("%T: got %d bytes and %v, want the %d bytes of proto.Marshal", m, got.Len(), err, len(want))
 		}
@@ -45,8 +54,52 @@ func TestLargeRangeIsEncodedWithoutCopyingValues(t *testing.T) {
 				shared++
 			}
 		}
-		if shared != len(values) {
+		if shared != len(values) && answer != keys {
 			t.Errorf("%T shares %d values, want %d", m, shared, len(values))
 		}
+	}
+}
+
+func TestPackedValuesAreUnpackedWhileTheyAreSent(t *testing.T) {
+	const keys, size = 16, 256 << 10
+	n := startNodes(t, 1)[0]
+	valueOf := func(key string) string { return strings.Repeat(key, size/len(key)) }
+	for i := range keys {
+		key := fmt.Sprintf("%02d", i)
+		put(t, n, key, valueOf(key))
+	}
+	all := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
+
+	answer, err := n.server.serveRange(withCaller(t.Context(), n.server.anonymous), all)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := liveHeap()
+	waiting, err := newCodec(nil).Marshal(answer)
+	if grown := liveHeap() - before; err != nil || waiting.Len() < keys*size || grown > keys*size/4 {
+		t.Errorf("an unsent response of %d bytes holds %.0f bytes, with error %v", waiting.Len(), grown, err)
+	}
+
+	check := func(transport string, kvs []*mvccpb.KeyValue) {
+		if len(kvs) != keys || slices.ContainsFunc(kvs, func(kv *mvccpb.KeyValue) bool { return string(kv.Value) != valueOf(string(kv.Key)) }) {
+			t.Errorf("%s: got %d keys, or wrong values", transport, len(kvs))
+		}
+	}
+	large := grpc.MaxCallRecvMsgSize(2 * keys * size)
+	check("gRPC", must[*pb.RangeResponse](t)(n.Range(t.Context(), all, large)).Kvs)
+	check("gzip", must[*pb.RangeResponse](t)(n.Range(t.Context(), all, large, grpc.UseCompressor("gzip"))).Kvs)
+	var streamed []*mvccpb.KeyValue
+	stream, err := n.RangeStream(t.Context(), all, large)
+	for err == nil {
+		var part *pb.RangeStreamResponse
+		part, err = stream.Recv()
+		streamed = append(streamed, part.GetRangeResponse().GetKvs()...)
+	}
+	check("stream", streamed)
+	_, text := doHTTP(t, n, "POST", "/v3/kv/range", `{"key":"AA==","range_end":"AA=="}`)
+	whole := answer.(*rangeAnswer).unpacked()
+	check("message", whole.Kvs)
+	if want, err := encodeJSON(whole); err != nil || text != withoutHeader(string(want)) {
+		t.Errorf("JSON: got %.300s, want %.300s, %v", text, want, err)
 	}
 }

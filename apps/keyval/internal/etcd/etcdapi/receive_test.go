@@ -101,8 +101,8 @@ func TestCompressedRequest(t *testing.T) {
 		must[any](t)(n.Range(t.Context(), &pb.RangeRequest{Key: []byte("a")}, grpc.UseCompressor(gzip.Name)))
 	}
 	must[any](t)(n.Put(t.Context(), &pb.PutRequest{Key: []byte("a"), Value: value}, grpc.UseCompressor(gzip.Name)))
-	if got := n.Node.Get([]byte("a")); string(got.Value) != string(value) {
-		t.Errorf("got a value of %d bytes, want %d", len(got.Value), len(value))
+	if got := n.Node.Get([]byte("a")); got.Value.String() != string(value) {
+		t.Errorf("got a value of %d bytes, want %d", got.Value.Len(), len(value))
 	}
 }
 

@@ -137,7 +137,7 @@ func TestDelayedWritesKeepTheirOrder(t *testing.T) {
 				events, _, err := n.Events(fsm.Single("k"), fsm.Position{Revision: before}, 2*count)
 				var got []byte
 				for _, e := range events {
-					got = append(got, e.Value...)
+					got = append(got, e.Value.Bytes()...)
 				}
 				if err != nil || len(got) != count || !slices.IsSorted(got) {
 					t.Errorf("got the values %v, %v; want %d in order", got, err, count)

@@ -186,7 +186,7 @@ func answerTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txn
 		step, one := &steps[i], &pb.ResponseOp{}
 		switch o := o.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			read := answerRange(o.RequestRange, step.Items, step.Count)
+			read := answerRange(o.RequestRange, step.Items, step.Count).unpacked()
 			read.Header = at.now
 			one.Response = &pb.ResponseOp_ResponseRange{ResponseRange: read}
 		case *pb.RequestOp_RequestPut:

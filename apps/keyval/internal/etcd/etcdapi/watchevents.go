@@ -2,6 +2,7 @@ package etcdapi
 
 import (
 	"errors"
+	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -9,7 +10,6 @@ import (
 	_ "google.golang.org/grpc/encoding/gzip"  // lets clients compress
 	_ "google.golang.org/grpc/encoding/proto" // registers what codec goes by
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/core/access"
@@ -18,8 +18,14 @@ import (
 	"github.com/forkbikash/keyval/core/watch"
 )
 
-// eventsField is the number of the field WatchResponse.events.
-const eventsField = 11
+// Field numbers of etcd's messages.
+const (
+	eventsField = 11 // of WatchResponse
+
+	fieldEventType     = 1 // of Event
+	fieldEventKey      = 2
+	fieldEventPrevious = 3
+)
 
 // watchChanges holds events as they appear in responses, encoded once for all watches on a
 // range. It is indexed by the option bits below.
@@ -37,7 +43,7 @@ func (s *Server) newWatchChanges(h *watch.Hub) (all watchChanges) {
 			if e.Deleted && kind&withoutDeletes != 0 || !e.Deleted && kind&withoutPuts != 0 {
 				return b, nil
 			}
-			return s.appendEvent(b, &e, kind&withPrevious != 0)
+			return s.appendEvent(b, &e, kind&withPrevious != 0), nil
 		})
 	}
 	return all
@@ -59,37 +65,40 @@ func (all *watchChanges) of(r *pb.WatchCreateRequest) *watch.Chunks {
 	return all[kind]
 }
 
-// appendEvent appends a change to an encoded response.
-func (s *Server) appendEvent(b []byte, e *fsm.Event, previous bool) ([]byte, error) {
-	event := &mvccpb.Event{Kv: keyValue(&e.KeyValue)}
+// appendEvent appends a change to an encoded response. It unpacks the values directly into b.
+func (s *Server) appendEvent(b []byte, e *fsm.Event, previous bool) []byte {
+	kind, size := mvccpb.Event_PUT, lengthSize(keySize(&e.KeyValue))
 	if e.Deleted {
-		event.Type = mvccpb.Event_DELETE
-		event.Kv = &mvccpb.KeyValue{Key: event.Kv.Key, ModRevision: event.Kv.ModRevision}
+		kind = mvccpb.Event_DELETE
 	}
+	var was fsm.KeyValue
 	if previous {
-		event.PrevKv = s.versionBefore(e)
+		if was, previous = s.versionBefore(e); previous {
+			size += lengthSize(keySize(&was))
+		}
 	}
-	b = protowire.AppendTag(b, eventsField, protowire.BytesType)
-	b = protowire.AppendVarint(b, uint64(proto.Size(event)))
-	return proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, event)
+	size += numberSize(int64(kind))
+	b = appendLength(slices.Grow(b, lengthSize(size)), eventsField, size)
+	b = appendKeyValue(appendNumber(b, fieldEventType, int64(kind)), fieldEventKey, &e.KeyValue)
+	if previous {
+		b = appendKeyValue(b, fieldEventPrevious, &was)
+	}
+	return b
 }
 
-// versionBefore returns the key as it was before the revision of a change, or nil if it did
-// not exist or etcd would have compacted it.
-func (s *Server) versionBefore(e *fsm.Event) *mvccpb.KeyValue {
-	was, existed := e.Previous()
-	if !existed || e.ModRevision == 1 || !s.hasPrevious(e.ModRevision) { // revision 0 would mean the newest
-		return nil
+// versionBefore returns the key as it was before the revision of a change. It reports false if the key did
+// not exist, or etcd would have compacted it.
+func (s *Server) versionBefore(e *fsm.Event) (was fsm.KeyValue, found bool) {
+	was, found = e.Previous()
+	if !found || e.ModRevision == 1 || !s.hasPrevious(e.ModRevision) { // revision 0 would mean the newest
+		return was, false
 	}
 	if was.ModRevision == e.ModRevision { // the same transaction had put it
 		key := []byte(e.Key)
 		before, err := s.node.GetAt(key, e.ModRevision-1)
-		if err != nil || !before.Found {
-			return nil
-		}
-		return foundAs(key, before)
+		return foundAs(key, before), err == nil && before.Found
 	}
-	return keyValue(&was)
+	return was, true
 }
 
 // hasPrevious reports whether the events of a revision include the previous versions. The node has
@@ -205,7 +214,7 @@ func (ws *watchStream) sendChanges(w *watcher, r *changesResponse, more bool) er
 type encoded [][]byte
 
 // codec is gRPC's protobuf codec, except that it passes encoded messages through and does not
-// copy the values of long ranges.
+// copy the values of ranges.
 type codec struct {
 	encoding.CodecV2
 	meter Meter // may be nil
@@ -223,18 +232,19 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 func (c codec) encode(v any) (mem.BufferSlice, error) {
-	if r, streamed := longRange(v); r != nil {
-		return encodeRange(r, streamed)
+	switch v := v.(type) {
+	case *rangeAnswer:
+		return v.encode(false)
+	case rangePart:
+		return v.encode(true)
+	case encoded:
+		all := make(mem.BufferSlice, len(v))
+		for i, part := range v {
+			all[i] = mem.SliceBuffer(part)
+		}
+		return all, nil
 	}
-	parts, is := v.(encoded)
-	if !is {
-		return c.CodecV2.Marshal(v)
-	}
-	all := make(mem.BufferSlice, len(parts))
-	for i, part := range parts {
-		all[i] = mem.SliceBuffer(part)
-	}
-	return all, nil
+	return c.CodecV2.Marshal(v)
 }
 
 // into decodes the message, for transports other than gRPC.

@@ -124,6 +124,9 @@ func (s *Server) callUnary(stream *socketStream) error {
 	if err != nil {
 		return err
 	}
+	if r, is := answer.(*rangeAnswer); is {
+		answer = r.unpacked()
+	}
 	return stream.send("", answer.(proto.Message))
 }
 

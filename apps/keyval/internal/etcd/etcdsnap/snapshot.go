@@ -134,7 +134,7 @@ func (r *keyRows) next(revision uint64) []byte {
 //nolint:gosec // a lease id keeps its bits
 func (r *keyRows) live(kv *fsm.KeyValue) bool {
 	m := &r.kv
-	m.Key, m.Value = append(m.Key[:0], kv.Key...), kv.Value
+	m.Key, m.Value = append(m.Key[:0], kv.Key...), kv.Value.AppendTo(m.Value[:0])
 	m.CreateRevision, m.ModRevision = etcdRevision(kv.CreateRevision), etcdRevision(kv.ModRevision)
 	m.Version, m.Lease = int64(kv.Version), int64(kv.Lease)
 	return r.put(r.next(kv.ModRevision), r.snapshot.encode(m))

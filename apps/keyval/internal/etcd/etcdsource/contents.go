@@ -165,7 +165,7 @@ func keyvalRevision(revision int64) uint64 { return uint64(revision - 1) } //nol
 
 func keyValue(kv *mvccpb.KeyValue) fsm.KeyValue {
 	return fsm.KeyValue{
-		Key: string(kv.GetKey()), Value: kv.GetValue(),
+		Key: string(kv.GetKey()), Value: fsm.ValueOf(kv.GetValue()),
 		CreateRevision: keyvalRevision(kv.GetCreateRevision()), ModRevision: keyvalRevision(kv.GetModRevision()),
 		Version: uint64(kv.GetVersion()), Lease: uint64(kv.GetLease()), //nolint:gosec // the same bits
 	}

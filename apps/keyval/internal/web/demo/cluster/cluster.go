@@ -352,7 +352,7 @@ func (m *machine) state() recording.Node {
 	page, err := p.node.List(fsm.Query{Limit: keysShown})
 	if err == nil {
 		for _, kv := range page.Items {
-			n.Keys = append(n.Keys, recording.KeyValue{Key: shorten(kv.Key, maxKeyShown), Value: shorten(string(kv.Value), maxValueShown)})
+			n.Keys = append(n.Keys, recording.KeyValue{Key: shorten(kv.Key, maxKeyShown), Value: shorten(kv.Value.String(), maxValueShown)})
 		}
 	}
 	return n

@@ -73,7 +73,7 @@ func (c *Cluster) Read(ctx context.Context, at, key string) recording.Request {
 			return "", err
 		}
 		if got := p.node.Get([]byte(key)); got.Found {
-			return cmp.Or(shorten(string(got.Value), maxValueShown), "an empty value"), nil
+			return cmp.Or(shorten(got.Value.String(), maxValueShown), "an empty value"), nil
 		}
 		return "key not found", nil
 	})
