@@ -62,7 +62,7 @@ type pair struct {
 
 func (p pair) differs() bool {
 	then := p.then.rec
-	return !p.then.known || (then.empty()) != (p.now.empty()) || !then.empty() && !then.fields().value.Equal(p.now.fields().value)
+	return !p.then.known || then.empty() != p.now.empty() || !then.empty() && !then.fields().value.Equal(p.now.fields().value)
 }
 
 // unchanged reports whether the key is known to have had the version that it has now.

@@ -15,7 +15,10 @@ import (
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
 
-func init() { flag.BoolVar(&packAll, "pack-all", false, "pack every value") }
+func TestMain(m *testing.M) {
+	flag.BoolVar(&packAll, "pack-all", false, "pack every value")
+	m.Run()
+}
 
 func randomBytes(n int) []byte {
 	b := make([]byte, n)

@@ -67,9 +67,12 @@ func (r *releasingWriter) release() {
 }
 
 func (r *releasingWriter) GetLog(i uint64) (*types.PooledBuffer, error) { return r.writer().GetLog(i) }
-func (r *releasingWriter) Sealed() (bool, uint64, error)                { return r.writer().Sealed() }
-func (r *releasingWriter) LastIndex() uint64                            { return r.writer().LastIndex() }
-func (r *releasingWriter) Close() error                                 { return r.writer().Close() }
+
+func (r *releasingWriter) Sealed() (bool, uint64, error) { return r.writer().Sealed() }
+
+func (r *releasingWriter) LastIndex() uint64 { return r.writer().LastIndex() }
+
+func (r *releasingWriter) Close() error { return r.writer().Close() }
 
 // fullSegment answers for the writer of a sealed segment.
 type fullSegment struct {

@@ -11,8 +11,15 @@ func TestGarbagePercent(t *testing.T) {
 		live, objectSize float64 // in MiB, and in bytes
 		want             int
 	}{
-		{0, 100, 100}, {64, 100, 100}, {256, 100, 50}, {1 << 10, 512, 25}, {16 << 10, 100, 6},
-		{64, 8 << 10, 100}, {1 << 10, 8 << 10, 6}, {256, 1 << 20, 12}, {16 << 10, 1 << 20, 1},
+		{0, 100, 100},
+		{64, 100, 100},
+		{256, 100, 50},
+		{1 << 10, 512, 25},
+		{16 << 10, 100, 6},
+		{64, 8 << 10, 100},
+		{1 << 10, 8 << 10, 6},
+		{256, 1 << 20, 12},
+		{16 << 10, 1 << 20, 1},
 	} {
 		if got := garbagePercent(c.live*(1<<20), c.live*(1<<20)/c.objectSize, smallHeap); got != c.want {
 			t.Errorf("%v MiB live in objects of %v bytes: got %d %%, want %d", c.live, c.objectSize, got, c.want)

@@ -48,7 +48,7 @@ type rangeAnswer struct {
 type rangePart struct{ *rangeAnswer }
 
 // into converts the part, for transports other than gRPC.
-func (p rangePart) into(m proto.Message) error {
+func (p rangePart) into(m proto.Message) error { //nolint:unparam // see jsonCall.message
 	m.(*pb.RangeStreamResponse).RangeResponse = p.unpacked()
 	return nil
 }
