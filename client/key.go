@@ -166,6 +166,9 @@ func pages[P any](ctx context.Context, c *Client, path string, r Range, options 
 			}
 			read.bound, read.fresh = true, false
 			read.query.Set("cursor", cursor(page))
+			if !read.query.Has("limit") { // the first page comes soon, and the others need few requests
+				PageSize(maxPageSize)(read.query)
+			}
 			read.buildPath()
 		}
 	}
@@ -262,12 +265,7 @@ func (r Range) ends() (from, to string) {
 	if r.kind != withPrefix {
 		return r.bounds()
 	}
-	for n := len(r.from); n > 0; n-- {
-		if last := r.from[n-1]; last < 0xff {
-			return r.from, r.from[:n-1] + string([]byte{last + 1})
-		}
-	}
-	return r.from, ""
+	return r.from, api.PrefixEnd(r.from)
 }
 
 func (r Range) check() error {

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -51,7 +53,7 @@ func (t *Txn) Bulk() *Txn {
 // branch ran and the result of each operation.
 func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 	var done api.TxnResponse
-	body, err := json.Marshal(t.request)
+	body, err := marshalTxn(&t.request)
 	if err != nil {
 		return done, fmt.Errorf("keyval: the transaction is not valid: %w", err)
 	}
@@ -61,6 +63,36 @@ func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 	}
 	err = t.client.change(ctx, commit.withMessage(ctx), &done)
 	return done, err
+}
+
+// marshalTxn returns what [json.Marshal] does, which would spend most of its time on validating the result
+// of each step's MarshalJSON.
+func marshalTxn(t *api.TxnRequest) ([]byte, error) {
+	b := bytes.NewBufferString("{")
+	err := cmp.Or(writeSteps(b, "compare", t.Compare), writeSteps(b, "success", t.Success), writeSteps(b, "failure", t.Failure))
+	b.WriteByte('}')
+	return b.Bytes(), err
+}
+
+func writeSteps[S json.Marshaler](b *bytes.Buffer, name string, steps []S) error {
+	if len(steps) == 0 {
+		return nil
+	}
+	if b.Len() > len("{") {
+		b.WriteByte(',')
+	}
+	b.WriteString(`"` + name + `":[`)
+	for i, step := range steps {
+		text, err := step.MarshalJSON()
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		json.HTMLEscape(b, text)
+	}
+	return b.WriteByte(']')
 }
 
 // bound reports whether t refers to a revision or a lease, which another cluster would mistake

@@ -76,8 +76,10 @@ func OnInterruption(ctx context.Context, notify func(why error)) context.Context
 type watch struct {
 	client   *Client
 	state    *clusterState
-	query    url.Values // holds the position reached
+	query    url.Values // gets the position reached when a stream ends
+	position []byte     // the last id of any stream
 	yield    func(api.Event, error) bool
+	event    api.Event   // the latest, here to save an allocation for each
 	stopped  bool        // the caller left the loop
 	served   bool        // the current node has sent a message
 	failures int         // since the last message
@@ -172,6 +174,9 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	messages := newMessages(timedReader{resp.Body, silence})
 	defer func() {
+		if len(w.position) > 0 {
+			w.query.Set(paramSince, string(w.position))
+		}
 		if w.served {
 			w.giveUp.Reset(w.client.watchTimeout)
 		}
@@ -222,15 +227,14 @@ func (w *watch) request() *call {
 }
 
 // handle processes one message.
-func (w *watch) handle(m message) error {
+func (w *watch) handle(m *message) error {
 	switch m.event {
 	case api.EventPut, api.EventDelete:
-		var e api.Event
-		if err := unmarshal(m.data, &e); err != nil {
+		if err := unmarshal(m.data, &w.event); err != nil {
 			return err
 		}
-		w.state.observe("", e.ModRevision)
-		w.stopped = !w.yield(e, nil)
+		w.state.observe("", w.event.ModRevision)
+		w.stopped = !w.yield(w.event, nil)
 	case api.EventError:
 		refusal := &Error{}
 		if err := unmarshal(m.data, &refusal.Problem); err != nil {
@@ -238,16 +242,16 @@ func (w *watch) handle(m message) error {
 		}
 		return refusal
 	}
-	if m.id != "" {
-		w.query[paramSince] = append(w.query[paramSince][:0], m.id)
+	if len(m.id) > 0 {
+		w.position = append(w.position[:0], m.id...)
 	}
 	return nil
 }
 
 // message is one Server-Sent Event.
 type message struct {
-	id, event string
-	data      []byte // valid until the next message
+	event    string
+	id, data []byte
 }
 
 // messages reads an event stream as the HTML standard defines it
@@ -255,7 +259,7 @@ type message struct {
 // multi-line data, which keyval does not use.
 type messages struct {
 	lines *bufio.Scanner
-	data  []byte
+	last  message
 }
 
 func newMessages(r io.Reader) *messages {
@@ -276,12 +280,15 @@ func newMessages(r io.Reader) *messages {
 	return &messages{lines: lines}
 }
 
-// next returns the next complete message. A truncated message is dropped.
-func (ms *messages) next() (m message, err error) {
+// next returns the next complete message. A truncated message is dropped. The result is valid until
+// the next call.
+func (ms *messages) next() (*message, error) {
+	m, named := &ms.last, false
+	m.id, m.data = m.id[:0], m.data[:0]
 	for ms.lines.Scan() {
 		line := ms.lines.Bytes()
 		if len(line) == 0 {
-			if m.event != "" {
+			if named {
 				return m, nil
 			}
 			continue
@@ -290,16 +297,17 @@ func (ms *messages) next() (m message, err error) {
 		value = bytes.TrimPrefix(value, []byte(" "))
 		switch string(field) {
 		case "id":
-			m.id = string(value)
+			m.id = append(m.id[:0], value...)
 		case "event":
-			m.event = string(value)
+			if named = len(value) > 0; m.event != string(value) {
+				m.event = string(value)
+			}
 		case "data":
-			ms.data = append(ms.data[:0], value...)
-			m.data = ms.data
+			m.data = append(m.data[:0], value...)
 		}
 	}
 	if err := ms.lines.Err(); err != nil {
-		return message{}, err
+		return nil, err
 	}
-	return message{}, io.ErrUnexpectedEOF
+	return nil, io.ErrUnexpectedEOF
 }

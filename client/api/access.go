@@ -93,11 +93,11 @@ func OneKey(access, key string) Permission { return Permission{access, key, key 
 
 // WithPrefix returns the permission for all keys that begin with prefix.
 func WithPrefix(access, prefix string) Permission {
-	return Permission{access, prefix, prefixEnd(prefix)}
+	return Permission{access, prefix, PrefixEnd(prefix)}
 }
 
-// prefixEnd returns the first key after all keys with the prefix, or "" if there is none.
-func prefixEnd(prefix string) string {
+// PrefixEnd returns the first key after all keys with the prefix, or "" if there is none.
+func PrefixEnd(prefix string) string {
 	for n := len(prefix); n > 0; n-- {
 		if last := prefix[n-1]; last < 0xff {
 			return prefix[:n-1] + string([]byte{last + 1})
@@ -112,7 +112,7 @@ func (p Permission) MarshalJSON() ([]byte, error) {
 	switch {
 	case p.To == p.From+"\x00":
 		j.Key = &p.From
-	case p.To == prefixEnd(p.From):
+	case p.To == PrefixEnd(p.From):
 		j.Prefix = &p.From
 	default:
 		j.From, j.To = &p.From, &p.To

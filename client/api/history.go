@@ -196,7 +196,9 @@ type (
 
 	jsonChange struct {
 		plainChange
-		Encoding string `json:"encoding,omitempty"`
+		Before   *jsonKeyValue `json:"before,omitempty"`
+		After    *jsonKeyValue `json:"after,omitempty"`
+		Encoding string        `json:"encoding,omitempty"`
 	}
 	jsonDifference struct {
 		plainDifference
@@ -207,13 +209,22 @@ type (
 // MarshalJSON implements [json.Marshaler].
 func (c Change) MarshalJSON() ([]byte, error) {
 	j := jsonChange{plainChange: plainChange(c)}
+	if c.Before != nil { // encoding/json would scan the result of its MarshalJSON again
+		j.Before = new(c.Before.wire())
+	}
+	if c.After != nil {
+		j.After = new(c.After.wire())
+	}
 	j.Encoding = encode(&j.Key)
 	return marshal(j)
 }
 
 // UnmarshalJSON implements [json.Unmarshaler].
 func (c *Change) UnmarshalJSON(b []byte) error {
-	var j jsonChange
+	var j struct {
+		plainChange
+		Encoding string `json:"encoding"`
+	}
 	if err := unmarshal(b, &j); err != nil {
 		return err
 	}

@@ -22,7 +22,6 @@ type scanner struct {
 	at        int
 	unescaped []byte // the strings that had escapes
 	depth     int
-	unique    bool // it gives up on duplicate names
 	failed    bool
 }
 
@@ -67,14 +66,17 @@ func (s *scanner) take(c byte) bool {
 	return true
 }
 
-// word consumes a literal if it comes next.
-func (s *scanner) word(w string) bool {
-	if s.peek() != w[0] || !bytes.HasPrefix(s.rest(), []byte(w)) {
+// field consumes text if it comes next, without white space before it.
+func (s *scanner) field(text string) bool {
+	if rest := s.rest(); len(rest) < len(text) || string(rest[:len(text)]) != text {
 		return false
 	}
-	s.at += len(w)
+	s.at += len(text)
 	return true
 }
+
+// word consumes a literal if it comes next.
+func (s *scanner) word(w string) bool { return s.peek() == w[0] && s.field(w) }
 
 // maxScanDepth is less than the nesting at which a node refuses a request.
 const maxScanDepth = 15
@@ -99,18 +101,13 @@ func (s *scanner) more(end byte) bool {
 	return false
 }
 
-// object calls field to read each value of an object.
+// object calls field to read each value of an object. It gives up on a duplicate name.
 func (s *scanner) object(field func(name []byte)) {
-	var seen [][]byte
-	if s.unique {
-		seen = make([][]byte, 0, 8)
-	}
+	seen := make([][]byte, 0, 8)
 	for ok := s.open('{', '}'); ok; ok = s.more('}') {
 		name := s.text()
-		if s.require(s.take(':')); s.unique {
-			s.require(!slices.ContainsFunc(seen, func(b []byte) bool { return bytes.Equal(b, name) }))
-			seen = append(seen, name)
-		}
+		s.require(s.take(':') && !slices.ContainsFunc(seen, func(b []byte) bool { return bytes.Equal(b, name) }))
+		seen = append(seen, name)
 		field(name)
 	}
 }
@@ -126,15 +123,6 @@ func scanList[T any](s *scanner, element func(*T, *scanner)) []T {
 		element(&list[len(list)-1], s)
 	}
 	return list
-}
-
-func scanOptional[T any](s *scanner, read func(*T, *scanner)) *T {
-	if s.word("null") {
-		return nil
-	}
-	v := new(T)
-	read(v, s)
-	return v
 }
 
 func (s *scanner) boolean() bool {
@@ -168,8 +156,13 @@ func (s *scanner) optionalString() *string {
 
 // decoded returns a copy of a result of text, decoded as described at [Base64].
 func (s *scanner) decoded(text []byte, encoding string) []byte {
-	if encoding == "" || text == nil {
-		return bytes.Clone(text)
+	if text == nil {
+		return nil
+	}
+	if encoding == "" {
+		b := make([]byte, len(text)) // faster than bytes.Clone for short ones
+		copy(b, text)
+		return b
 	}
 	b, err := base64.StdEncoding.Strict().AppendDecode([]byte{}, text)
 	s.require(err == nil && encoding == Base64)

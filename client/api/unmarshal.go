@@ -32,7 +32,7 @@ func UnmarshalRequest(text []byte, v any) error {
 	return cmp.Or(inner, err)
 }
 
-// Unmarshal decodes a node's response into the zero value that v points to. The result is that of
+// Unmarshal decodes a node's response into v, which points to a zero value or an [Event]. The result is that of
 // encoding/json, which takes many times as long for keys and values. It shares no memory with text.
 func Unmarshal(text []byte, v any) error {
 	switch v := v.(type) {
@@ -51,9 +51,16 @@ func Unmarshal(text []byte, v any) error {
 // unmarshalPage scans the list that follows name, and leaves the other fields of the page to the library.
 func unmarshalPage[T any](text []byte, page any, name string, list *[]T, element func(*T, *scanner)) error {
 	before, after, _ := bytes.Cut(text, []byte(name))
-	var items []T
+	const sampleItems, maxPageItems = 16, 10_000 // to estimate the length of the list
+	items := []T{}
 	scanned := bytes.Count(before, []byte("{")) == 1 && scan(after, func(s *scanner) {
-		items = scanList(s, element)
+		for ok := s.open('[', ']'); ok; ok = s.more(']') {
+			if n := len(items); n == cap(items) && n >= sampleItems {
+				items = slices.Grow(items, 1+min(len(s.rest())/(s.at/n), maxPageItems))
+			}
+			items = append(items, *new(T))
+			element(&items[len(items)-1], s)
+		}
 		after, s.at = s.rest(), len(s.input)
 	})
 	if !scanned {
@@ -64,111 +71,102 @@ func unmarshalPage[T any](text []byte, page any, name string, list *[]T, element
 	return err
 }
 
-func (kv *KeyValue) scan(s *scanner) { kv.scanWith(s, func([]byte) { s.require(false) }) }
+// The methods that scan responses expect the fields in the order in which a node writes them.
 
-// scanWith calls other to read each field that a KeyValue does not have.
-func (kv *KeyValue) scanWith(s *scanner, other func(name []byte)) {
-	var key, value []byte
-	var encoding string
-	s.object(func(name []byte) {
-		switch string(name) {
-		case "key":
-			key = s.text()
-		case "value":
-			value = s.text()
-		case "create_revision":
-			kv.CreateRevision = s.number()
-		case "mod_revision":
-			kv.ModRevision = s.number()
-		case "version":
-			kv.Version = s.number()
-		case "lease":
-			kv.Lease = s.string()
-		case "encoding":
-			encoding = s.string()
-		default:
-			other(name)
-		}
-	})
-	kv.Key, kv.Value = string(key), s.decoded(value, encoding)
-	s.decodeKey(&kv.Key, encoding)
+func (kv *KeyValue) scan(s *scanner) {
+	s.require(s.field(`{"key":`))
+	kv.scanFromKey(s)
 }
 
-func (s *scanner) decodeKey(key *string, encoding string) {
-	s.require(encoding == "" || decode(encoding, key) == nil)
+func (kv *KeyValue) scanFromKey(s *scanner) {
+	kv.Key = s.string()
+	var value []byte
+	if s.field(`,"value":`) {
+		value = s.text()
+	}
+	s.require(s.field(`,"create_revision":`))
+	kv.CreateRevision = s.number()
+	s.require(s.field(`,"mod_revision":`))
+	kv.ModRevision = s.number()
+	s.require(s.field(`,"version":`))
+	kv.Version = s.number()
+	if !s.field(`,"lease":""`) {
+		s.require(s.field(`,"lease":`))
+		kv.Lease = s.string()
+	}
+	kv.Value = s.decoded(value, s.keyEncoding(&kv.Key))
+	s.require(s.take('}'))
+}
+
+// keyEncoding reads the field "encoding" if it comes next, and decodes the key.
+func (s *scanner) keyEncoding(key *string) string {
+	if !s.field(`,"encoding":"base64"`) {
+		return ""
+	}
+	s.require(decode(Base64, key) == nil)
+	return Base64
 }
 
 func (e *Event) scan(s *scanner) {
-	e.scanWith(s, func(name []byte) {
-		switch string(name) {
-		case "type":
-			e.Type = s.string()
-		case "id":
-			e.ID = s.string()
-		default:
-			s.require(false)
-		}
-	})
+	if e.Type = EventPut; !s.field(`{"type":"put","id":`) {
+		e.Type = EventDelete
+		s.require(s.field(`{"type":"delete","id":`))
+	}
+	e.ID = s.string()
+	s.require(s.field(`,"key":`))
+	e.scanFromKey(s)
 }
 
 func (c *Change) scan(s *scanner) {
-	var encoding string
-	s.object(func(name []byte) {
-		switch string(name) {
-		case "key":
-			c.Key = s.string()
-		case "encoding":
-			encoding = s.string()
-		case "revision":
-			c.Revision = s.number()
-		case "time":
-			s.require(c.Time.UnmarshalText(s.text()) == nil)
-		case "author":
-			c.Author = s.string()
-		case "message":
-			c.Message = s.string()
-		case "approximate":
-			c.Approximate = s.boolean()
-		case "before":
-			c.Before = scanOptional(s, (*KeyValue).scan)
-		case "after":
-			c.After = scanOptional(s, (*KeyValue).scan)
-		default:
-			s.require(false)
-		}
-	})
-	s.decodeKey(&c.Key, encoding)
+	c.Key = s.firstKey()
+	s.require(s.field(`,"revision":`))
+	c.Revision = s.number()
+	if s.field(`,"time":`) {
+		s.require(c.Time.UnmarshalText(s.text()) == nil)
+	}
+	if s.field(`,"author":`) {
+		c.Author = s.string()
+	}
+	if s.field(`,"message":`) {
+		c.Message = s.string()
+	}
+	c.Approximate = s.field(`,"approximate":true`)
+	c.Before, c.After = s.versions()
+	s.require(s.take('}'))
 }
 
 func (d *Difference) scan(s *scanner) {
-	var encoding string
-	s.object(func(name []byte) {
-		switch string(name) {
-		case "key":
-			d.Key = s.string()
-		case "encoding":
-			encoding = s.string()
-		case "before":
-			d.Before = scanOptional(s, (*KeyValue).scan)
-		case "after":
-			d.After = scanOptional(s, (*KeyValue).scan)
-		case "unknown":
-			d.Unknown = s.boolean()
-		default:
-			s.require(false)
-		}
-	})
-	s.decodeKey(&d.Key, encoding)
+	d.Key = s.firstKey()
+	d.Before, d.After = s.versions()
+	d.Unknown = s.field(`,"unknown":true`)
+	s.require(s.take('}'))
+}
+
+// firstKey reads the beginning of a change or a difference.
+func (s *scanner) firstKey() string {
+	s.require(s.field(`{"key":`))
+	key := s.string()
+	s.keyEncoding(&key)
+	return key
+}
+
+func (s *scanner) versions() (before, after *KeyValue) {
+	if s.field(`,"before":`) {
+		before = new(KeyValue)
+		before.scan(s)
+	}
+	if s.field(`,"after":`) {
+		after = new(KeyValue)
+		after.scan(s)
+	}
+	return before, after
 }
 
 // ScanTxnRequest is the fast path with which a node decodes a transaction. It reports false for one that is
 // invalid or unusual, such as with a field name in upper case; a JSON library must then decide.
 func ScanTxnRequest(text []byte) (t TxnRequest, ok bool) {
-	ok = scan(text, func(s *scanner) {
-		s.unique = true
-		t.scan(s)
-	})
-	return t, ok && utf8.Valid(text)
+	ok = scan(text, t.scan) && utf8.Valid(text)
+	return t, ok
 }
 
 func (t *TxnRequest) scan(s *scanner) {
@@ -254,7 +252,10 @@ func (o *Operation) scan(s *scanner) {
 		case "count_only":
 			j.CountOnly = s.boolean()
 		case "txn":
-			j.Txn = scanOptional(s, (*TxnRequest).scan)
+			if !s.word("null") {
+				j.Txn = new(TxnRequest)
+				j.Txn.scan(s)
+			}
 		case "encoding":
 			j.Encoding = s.string()
 		default:

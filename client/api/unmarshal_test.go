@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,6 +52,9 @@ func scansAllFields[T any](t *testing.T, read func(*T, *scanner), text string) {
 	t.Helper()
 	var got, want T
 	fill(reflect.ValueOf(&want).Elem(), text)
+	if e, ok := any(&want).(*Event); ok {
+		e.Type = EventDelete
+	}
 	if b := mustMarshal(t, want); !scan(b, func(s *scanner) { read(&got, s) }) || !reflect.DeepEqual(got, want) {
 		t.Errorf("%s: got %+v, want %+v", b, got, want)
 	}
@@ -58,7 +62,7 @@ func scansAllFields[T any](t *testing.T, read func(*T, *scanner), text string) {
 
 func TestScannerReadsAllFields(t *testing.T) {
 	for _, text := range []string{"a", "more than eight bytes", "<\"é\\\n\x00😀>, and more", "\xff"} {
-		if utf8.ValidString(text) {
+		if utf8.ValidString(text) { // some fields are always text
 			scansAllFields(t, (*Event).scan, text)
 			scansAllFields(t, (*Change).scan, text)
 			scansAllFields(t, (*Difference).scan, text)
@@ -109,18 +113,19 @@ func FuzzScanTxnRequest(f *testing.F) {
 }
 
 func TestUnmarshalPages(t *testing.T) {
-	const item = `{"key":"YQ==","value":"/w==","encoding":"base64"}`
+	const item = `{"key":"YQ==","value":"/w==","create_revision":0,"mod_revision":0,"version":0,"lease":"","encoding":"base64"}`
 	kv := KeyValue{Key: "a", Value: []byte("\xff")}
 	for text, want := range map[string]any{
 		`{"revision":2,"items":[` + item + `,{"key":"b"},{"key":"c","value":""}],"cursor":"c"}`: &Keys{
 			Revision: 2, Items: []KeyValue{kv, {Key: "b"}, {Key: "c", Value: []byte{}}}, Cursor: "c",
 		},
+		`{"items":[` + strings.Repeat(item+",", 40) + item + `],"cursor":"c"}`: &Keys{Items: slices.Repeat([]KeyValue{kv}, 41), Cursor: "c"},
 		`{"items":[]}`:   &Keys{Items: []KeyValue{}},
 		`{"revision":2}`: &Keys{Revision: 2},
 		`{"items":[{"key":"a","added later":[1]}]}`:                            &Keys{Items: []KeyValue{{Key: "a"}}},
-		`{"added later":{"items":[{"key":"b"}]},"items":[` + item + `]}`:       &Keys{Items: []KeyValue{kv}},
+		`{"added later":{"items":[` + item + `]},"items":[]}`:                  &Keys{Items: []KeyValue{}},
 		`{"from":1,"items":[{"key":"a","unknown":true,"after":` + item + `}]}`: &Diff{From: 1, Items: []Difference{{Key: "a", Unknown: true, After: &kv}}},
-		`{"changes":[{"key":"/w==","encoding":"base64","before":` + item + `}],"begin":{"revision":1}}`: &History{
+		`{"changes":[{"key":"/w==","encoding":"base64","revision":0,"before":` + item + `}],"begin":{"revision":1}}`: &History{
 			Changes: []Change{{Key: "\xff", Before: &kv}}, Begin: Moment{Revision: 1},
 		},
 		`{"type":"put","key":"a","value":"b","added later":1}`: &Event{Type: EventPut, KeyValue: KeyValue{Key: "a", Value: []byte("b")}},

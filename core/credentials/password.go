@@ -113,7 +113,7 @@ func matches(hash, password string) bool {
 
 // bcryptSalt matches a bcrypt hash up to the end of its salt. With any other salt, bcrypt fails
 // before it does the work.
-var bcryptSalt = regexp.MustCompile(`^\$2[a-z]?\$\d\d\$[./A-Za-z0-9]{22}`)
+var bcryptSalt = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\$2[a-z]?\$\d\d\$[./A-Za-z0-9]{22}`) })
 
 // decoyOf returns a hash of no known password that takes as long to check as hash does. It is
 // empty if checking hash takes no work.
@@ -121,7 +121,7 @@ func decoyOf(hash string) string {
 	if h, err := parse(hash); err == nil {
 		return h.decoy()
 	}
-	if cost, err := bcrypt.Cost([]byte(hash)); err == nil && bcryptSalt.MatchString(hash) {
+	if cost, err := bcrypt.Cost([]byte(hash)); err == nil && bcryptSalt().MatchString(hash) {
 		return fmt.Sprintf("$2a$%02d$%s", cost, strings.Repeat(".", 53))
 	}
 	return ""

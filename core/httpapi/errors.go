@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -396,11 +397,11 @@ const howToLogIn = "log in with " + loginCommand + ", or send an Authorization h
 const loginCommand = "keyval login URL"
 
 // plainHost matches a Host header that is safe to paste into a shell.
-var plainHost = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
+var plainHost = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`) })
 
 // withLoginURL puts the address of the request into the advice to log in.
 func withLoginURL(detail string, r *http.Request) string {
-	if r.TLS == nil || !plainHost.MatchString(r.Host) {
+	if r.TLS == nil || !plainHost().MatchString(r.Host) {
 		return detail
 	}
 	return strings.Replace(detail, loginCommand, "keyval login https://"+r.Host, 1)

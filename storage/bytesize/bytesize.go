@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 )
 
 var units = []struct {
@@ -17,17 +18,19 @@ var units = []struct {
 	bytes int64
 }{{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 
-var sizePattern = regexp.MustCompile(`(?i)^(?:([0-9]+)B?|([0-9]+(?:\.[0-9]+)?)([KMGT]i)B?)$`)
+var sizePattern = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`(?i)^(?:([0-9]+)B?|([0-9]+(?:\.[0-9]+)?)([KMGT]i)B?)$`)
+})
 
-var decimalPattern = regexp.MustCompile(`(?i)^([0-9]+(?:\.[0-9]+)?)([KMGT]B?)$`)
+var decimalPattern = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?i)^([0-9]+(?:\.[0-9]+)?)([KMGT]B?)$`) })
 
 // Parse parses a number of bytes, or a number with a unit from B to TiB. From KiB on, the number may
 // have a fraction, which is rounded up to whole bytes, and the unit may lack its B, as in Kubernetes.
 // Case does not matter. Units such as MB are refused, because programs disagree on their meaning.
 // A value that overflows an int64 yields [math.MaxInt64], so that range checks reject it.
 func Parse(s string) (int64, error) {
-	m := sizePattern.FindStringSubmatch(s)
-	if decimal := decimalPattern.FindStringSubmatch(s); decimal != nil {
+	m := sizePattern().FindStringSubmatch(s)
+	if decimal := decimalPattern().FindStringSubmatch(s); decimal != nil {
 		return 0, fmt.Errorf("%s can mean a power of 1000 or of 1024: write %s%siB, or a whole number of bytes", decimal[2], decimal[1], strings.ToUpper(decimal[2][:1]))
 	}
 	if m == nil {

@@ -2,10 +2,11 @@ package archive
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // A folder holds the objects of one run, from one base to the next.
@@ -50,11 +51,11 @@ func (f *folder) name() string {
 }
 
 // A cluster's id may begin with a node's, which can have dots and colons, but not only dots.
-var folderPattern = regexp.MustCompile(`^(\.*[\w:-][\w.:-]*)/([\w-]+)(?:\.([\w-]+)\.(\d+))?$`)
+var folderPattern = lazyregexp.New(`^(\.*[\w:-][\w.:-]*)/([\w-]+)(?:\.([\w-]+)\.(\d+))?$`)
 
 // parseFolder returns nil for a name that no archiver has written.
 func parseFolder(name string) *folder {
-	m := folderPattern.FindStringSubmatch(name)
+	m := folderPattern().FindStringSubmatch(name)
 	if m == nil {
 		return nil
 	}

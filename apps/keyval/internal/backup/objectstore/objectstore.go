@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/backup/archive"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -26,7 +26,7 @@ type Location struct {
 
 // urlPattern also matches a mistyped URL, an address for scp, and a tilde that no shell has expanded. None
 // of them must become a local directory.
-var urlPattern = regexp.MustCompile(`^(?i:[^/\\]{2,}:|s3//|[\s~])`)
+var urlPattern = lazyregexp.New(`^(?i:[^/\\]{2,}:|s3//|[\s~])`)
 
 // Parse reads a directory's name or an s3:// URL. Errors do not repeat the text, which may hold a secret.
 func Parse(text string) (l Location, err error) {
@@ -36,7 +36,7 @@ func Parse(text string) (l Location, err error) {
 		l.s3, err = parseS3(text)
 	case text == "": // as from a variable that is not set
 		err = errors.New("it is empty: " + expected)
-	case text == "-" || urlPattern.MatchString(text):
+	case text == "-" || urlPattern().MatchString(text):
 		err = errors.New(expected)
 	default:
 		l.dir, err = filepath.Abs(text)

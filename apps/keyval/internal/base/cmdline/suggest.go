@@ -98,7 +98,7 @@ func (p Process) CheckVariables() error {
 	for _, variable := range p.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
 		for _, meant := range []string{envPrefix + "SECURE", EndpointsVariable} {
-			if editDistance(name, meant) == 1 {
+			if extra := len(name) - len(meant); -1 <= extra && extra <= 1 && editDistance(name, meant) == 1 {
 				return Usagef("unknown environment variable %s (did you mean %s?): rename or unset it", name, meant)
 			}
 		}

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -70,11 +70,11 @@ func Words[S ~string](constants []S) []string {
 }
 
 // leadingDays matches the days in a duration such as 90d or 1d12h.
-var leadingDays = regexp.MustCompile(`^\d+(\.\d+)?d`)
+var leadingDays = lazyregexp.New(`^\d+(\.\d+)?d`)
 
 // Time parses a duration with units up to days, or a whole number of seconds.
 func Time(s string) (time.Duration, error) {
-	inHours := leadingDays.ReplaceAllStringFunc(s, func(days string) string {
+	inHours := leadingDays().ReplaceAllStringFunc(s, func(days string) string {
 		n, _ := strconv.ParseFloat(strings.TrimSuffix(days, "d"), 64) // infinite after an error, which is refused below
 		return strconv.FormatFloat(24*n, 'f', 9, 64) + "h"
 	})
@@ -177,9 +177,9 @@ func Consistency(to *node.Consistency) func(string) error {
 const MaxShown = 64
 
 // QuoteTruncated quotes text, truncating it to MaxShown bytes.
-func QuoteTruncated(text string) string {
+func QuoteTruncated[T ~string | ~[]byte](text T) string {
 	if len(text) <= MaxShown {
-		return strconv.Quote(text)
+		return strconv.Quote(string(text))
 	}
-	return fmt.Sprintf("%s... (%d bytes)", strconv.Quote(strings.ToValidUTF8(text[:MaxShown], "")), len(text))
+	return fmt.Sprintf("%s... (%d bytes)", strconv.Quote(strings.ToValidUTF8(string(text[:MaxShown]), "")), len(text))
 }

@@ -9,27 +9,29 @@ import (
 	"strings"
 	"time"
 	_ "time/tzdata" // container images and Windows have no zone database
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 var (
-	dayPattern      = regexp.MustCompile(`(?i)^(?:(today|yesterday)|(\d{4})[-/](\d\d?)[-/](\d\d?)|(\d\d?)[-/.](\d\d?)[-/.](\d{4}))(?:T|,? at |,? |$)`)
-	dayAfterPattern = regexp.MustCompile(`(?i)^(.+) (today|yesterday)$`)
-	basicPattern    = regexp.MustCompile(`(?i)^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)?`)
-	clockPattern    = regexp.MustCompile(`(?i)^(?:(noon|midnight)|(\d\d?)(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?)?(?: ?([ap])m\b)?) ?`)
+	dayPattern      = lazyregexp.New(`(?i)^(?:(today|yesterday)|(\d{4})[-/](\d\d?)[-/](\d\d?)|(\d\d?)[-/.](\d\d?)[-/.](\d{4}))(?:T|,? at |,? |$)`)
+	dayAfterPattern = lazyregexp.New(`(?i)^(.+) (today|yesterday)$`)
+	basicPattern    = lazyregexp.New(`(?i)^(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)?`)
+	clockPattern    = lazyregexp.New(`(?i)^(?:(noon|midnight)|(\d\d?)(?::(\d\d)(?::(\d\d)(?:[.,](\d+))?)?)?(?: ?([ap])m\b)?) ?`)
 	// An abbreviation may follow an offset, as when Go prints a time.
-	offsetPattern = regexp.MustCompile(`(?i)^(?:UTC|GMT)?([-+])(\d\d?)(?::?(\d\d))?(?: [A-Z]{3,5})?$`)
+	offsetPattern = lazyregexp.New(`(?i)^(?:UTC|GMT)?([-+])(\d\d?)(?::?(\d\d))?(?: [A-Z]{3,5})?$`)
 )
 
 // parseCalendar reads a day, a time of day or both, and then a zone.
 //
 // What a wall clock shows is held as a time in UTC until the zone's offset is known.
 func parseCalendar(s string, now time.Time) (time.Time, error) {
-	s = numericDate(dayAfterPattern.ReplaceAllString(s, "$2 $1"), now)
-	if m := basicPattern.FindStringSubmatch(s); m != nil {
+	s = numericDate(dayAfterPattern().ReplaceAllString(s, "$2 $1"), now)
+	if m := basicPattern().FindStringSubmatch(s); m != nil {
 		s = fmt.Sprintf("%s-%s-%sT%s:%s:%s%s", m[1], m[2], m[3], m[4], m[5], cmp.Or(m[6], "00"), s[len(m[0]):])
 	}
-	date, rest := cut(dayPattern, s)
-	clock, zone := cut(clockPattern, rest)
+	date, rest := cut(dayPattern(), s)
+	clock, zone := cut(clockPattern(), rest)
 	if date == nil && clock == nil {
 		return time.Time{}, errSyntax
 	}
@@ -60,20 +62,20 @@ func parseCalendar(s string, now time.Time) (time.Time, error) {
 const monthPattern = `(jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sep(?:tember)?|oct(?:ober)?|nov(?:ember)?|dec(?:ember)?)`
 
 var (
-	namedDayPattern = regexp.MustCompile(`(?i)^(?:` + monthPattern + ` (\d\d?)|(\d\d?) ` + monthPattern + `),?(?: |$)`)
-	yearPattern     = regexp.MustCompile(`(?:^| )(\d{4}),?(?: |$)`)
+	namedDayPattern = lazyregexp.New(`(?i)^(?:` + monthPattern + ` (\d\d?)|(\d\d?) ` + monthPattern + `),?(?: |$)`)
+	yearPattern     = lazyregexp.New(`(?:^| )(\d{4}),?(?: |$)`)
 )
 
 // numericDate rewrites a date with the name of a month as year-month-day. The year may follow the
 // time of day or the zone. It returns other texts unchanged.
 func numericDate(s string, now time.Time) string {
-	m, rest := cut(namedDayPattern, s)
+	m, rest := cut(namedDayPattern(), s)
 	if m == nil {
 		return s
 	}
 	named, _ := time.Parse("Jan", (m[1] + m[4])[:3]) // the pattern has only valid names
 	month, dayOfMonth, year := named.Month(), number(m[2]+m[3]), now.Year()
-	if y := yearPattern.FindStringSubmatch(rest); y != nil {
+	if y := yearPattern().FindStringSubmatch(rest); y != nil {
 		year, rest = number(y[1]), strings.Replace(rest, y[0], " ", 1)
 	} else if time.Date(year, month, dayOfMonth, 0, 0, 0, 0, now.Location()).After(now.Add(day)) { // other zones may be a day ahead
 		year--
@@ -176,7 +178,7 @@ func location(name, before string, now time.Time) (*time.Location, error) {
 			return loc, nil
 		}
 	}
-	if m := offsetPattern.FindStringSubmatch(name); m != nil {
+	if m := offsetPattern().FindStringSubmatch(name); m != nil {
 		if number(m[2]) > 14 || number(m[3]) > 59 {
 			return nil, errors.New("a zone's offset is from -14:00 to +14:00")
 		}

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // Examples lists typical spellings, for help texts and errors.
@@ -71,19 +72,19 @@ func Parse(text string, now time.Time) (time.Time, error) {
 }
 
 var (
-	numberPattern = regexp.MustCompile(`^(@?)(\d+)(?:\.(\d+))?$`)
-	agoPattern    = regexp.MustCompile(`^-?((?:\d+(?:\.\d+)? ?[A-Za-z]+ ?)+?)(?i: ?ago)?$`)
-	termPattern   = regexp.MustCompile(`(\d+(?:\.\d+)?) ?([A-Za-z]+)`)
+	numberPattern = lazyregexp.New(`^(@?)(\d+)(?:\.(\d+))?$`)
+	agoPattern    = lazyregexp.New(`^-?((?:\d+(?:\.\d+)? ?[A-Za-z]+ ?)+?)(?i: ?ago)?$`)
+	termPattern   = lazyregexp.New(`(\d+(?:\.\d+)?) ?([A-Za-z]+)`)
 )
 
 func parse(s string, now time.Time) (time.Time, error) {
 	if strings.EqualFold(s, "now") {
 		return now, nil
 	}
-	if m := numberPattern.FindStringSubmatch(s); m != nil {
+	if m := numberPattern().FindStringSubmatch(s); m != nil {
 		return parseUnix(m[1] != "", m[2], m[3])
 	}
-	if m := agoPattern.FindStringSubmatch(s); m != nil {
+	if m := agoPattern().FindStringSubmatch(s); m != nil {
 		if ago, err := parseAgo(m[1]); !errors.Is(err, errSyntax) { // 5pm also looks like a duration
 			return now.Add(-ago), err
 		}
@@ -145,7 +146,7 @@ func bareNumber(whole, fraction string) error {
 // parseAgo adds up the terms of a duration.
 func parseAgo(s string) (time.Duration, error) {
 	var sum float64
-	for _, m := range termPattern.FindAllStringSubmatch(s, -1) {
+	for _, m := range termPattern().FindAllStringSubmatch(s, -1) {
 		n, _ := strconv.ParseFloat(m[1], 64) // at most maxText digits
 		days := func(each float64) string { return strconv.FormatFloat(n*each, 'f', -1, 64) + "d" }
 		name := strings.ToLower(m[2])

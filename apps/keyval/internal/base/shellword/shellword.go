@@ -3,18 +3,19 @@ package shellword
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
-var plainWord = regexp.MustCompile(`^[\w./:,@%+-]+$`)
+var plainWord = lazyregexp.New(`^[\w./:,@%+-]+$`)
 
 // Quote quotes text for a POSIX shell, without unprintable characters.
 func Quote(text string) string {
 	switch {
-	case plainWord.MatchString(text):
+	case plainWord().MatchString(text):
 		return text
 	case utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }):
 		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"

@@ -325,7 +325,7 @@ func leader(s *session.Session, l recipes.Leader) (err error) {
 	case l.Token == 0:
 		err = s.Line("no leader")
 	default:
-		err = s.Line(session.Cell(string(l.Value), cmdline.MaxShown), "leads, token", strconv.FormatUint(l.Token, 10))
+		err = s.Line(session.ValueCell(l.Value), "leads, token", strconv.FormatUint(l.Token, 10))
 	}
 	return errors.Join(err, s.Stdout.Flush())
 }

@@ -1,6 +1,6 @@
 package etcdflags
 
-import "regexp"
+import "github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 
 // etcdNames maps the keyval flags that appear in errors to etcd's flags.
 var etcdNames = map[string]string{
@@ -15,15 +15,15 @@ var etcdNames = map[string]string{
 
 // ownFlag matches a keyval flag. It also matches a quoted keyval command with all its flags, which must
 // stay unchanged.
-var ownFlag = regexp.MustCompile(`keyval(?: [a-z]+){0,2}(?: -[a-z]\S*(?: [^\sa-z-]\S*)?)+|(^|[\s(])-([a-z]+(?:-[a-z]+)*)`)
+var ownFlag = lazyregexp.New(`keyval(?: [a-z]+){0,2}(?: -[a-z]\S*(?: [^\sa-z-]\S*)?)+|(^|[\s(])-([a-z]+(?:-[a-z]+)*)`)
 
 // Translate rewrites an error to name etcd's flags instead of keyval's.
 func Translate(err error) error {
 	if err == nil {
 		return nil
 	}
-	text := ownFlag.ReplaceAllStringFunc(err.Error(), func(found string) string {
-		parts := ownFlag.FindStringSubmatch(found)
+	text := ownFlag().ReplaceAllStringFunc(err.Error(), func(found string) string {
+		parts := ownFlag().FindStringSubmatch(found)
 		if name := etcdNames[parts[2]]; name != "" {
 			return parts[1] + name
 		}

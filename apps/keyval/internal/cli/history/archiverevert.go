@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/backups"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
@@ -40,13 +40,13 @@ type archiveReverter struct {
 // registry is the prefix of Kubernetes' objects.
 const registry = "/registry/"
 
-var namespacePattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+var namespacePattern = lazyregexp.New(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 func (r *archiveReverter) settings() []*cmdline.Setting {
 	return append(r.from.Settings(), r.age.IdentitySetting("archive"), &cmdline.Setting{
 		Name: "namespace", Arg: "NAME", NoEnv: true, Usage: "with -archive, a Kubernetes namespace and all objects in it",
 		Parse: cmdline.Text(&r.namespace, func(name string) error {
-			if !namespacePattern.MatchString(name) {
+			if !namespacePattern().MatchString(name) {
 				return errors.New("must be the name of one Kubernetes namespace")
 			}
 			return nil

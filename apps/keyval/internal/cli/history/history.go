@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -139,7 +140,8 @@ func printChanges(s *session.Session, changes []api.Change, restores []api.Resto
 	if s.Format == session.FormatJSON {
 		return printChangesAsJSON(s, changes, restores)
 	}
-	var rows [][]string
+	rows := make([][]string, 0, 1+len(changes)+len(restores))
+	var stamp changeStamp
 	var patches []string
 	for len(changes)+len(restores) > 0 {
 		if len(changes) == 0 || len(restores) > 0 && restores[0].Revision > changes[0].Revision {
@@ -152,7 +154,7 @@ func printChanges(s *session.Session, changes []api.Change, restores []api.Resto
 		if c := &changes[0]; patch {
 			patches = append(patches, changeHeading(c)+"\n"+linediff.UnifiedDiff(c.Key, linediff.Side{Kv: c.Before, Unknown: c.Approximate}, linediff.Side{Kv: c.After}))
 		} else {
-			rows = append(rows, changeRow(c))
+			rows = append(rows, changeRow(c, &stamp))
 		}
 		changes = changes[1:]
 	}
@@ -190,8 +192,17 @@ func describeRestore(r *api.Restore) string {
 	return "a restore or recovery continued from " + session.DescribeMoment(r.Backup) + "; any changes in between are lost"
 }
 
-func changeRow(c *api.Change) []string {
-	value := func(kv *api.KeyValue) string { return session.Cell(string(kv.Value), cmdline.MaxShown) }
+// A changeStamp keeps the first cells of a row for the other changes of the same revision.
+type changeStamp struct {
+	of             *api.Change
+	time, revision string
+}
+
+func changeRow(c *api.Change, stamp *changeStamp) []string {
+	if last := stamp.of; last == nil || last.Revision != c.Revision || last.Approximate != c.Approximate || !last.Time.Equal(c.Time) {
+		*stamp = changeStamp{c, changeTime(c), "r" + strconv.FormatUint(c.Revision, 10)}
+	}
+	value := func(kv *api.KeyValue) string { return session.ValueCell(kv.Value) }
 	var kind, values string
 	switch {
 	case c.After == nil && c.Before == nil:
@@ -205,7 +216,7 @@ func changeRow(c *api.Change) []string {
 	default:
 		kind, values = "created", value(c.After)
 	}
-	return []string{changeTime(c), fmt.Sprintf("r%d", c.Revision), session.OptionalCell(c.Author), kind, session.Cell(c.Key, len(c.Key)), values, session.OptionalCell(c.Message)}
+	return []string{stamp.time, stamp.revision, session.OptionalCell(c.Author), kind, session.Cell(c.Key, len(c.Key)), values, session.OptionalCell(c.Message)}
 }
 
 // changeHeading returns the line above the differences of a change.

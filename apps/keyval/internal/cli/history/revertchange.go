@@ -58,10 +58,12 @@ func (r changeReverter) failure(ctx context.Context, done client.RevertedChange,
 		return session.WithHint(session.Failure(ctx, err), "nothing was reverted: add -prefix to revert the part that you may read and write")
 	case refused.Code == "future_revision":
 		return cmdline.Usagef("nothing was reverted, because r%d does not exist yet; keyval history lists the revisions", r.revision)
-	case errors.Is(err, client.ErrConflict) && len(done.Keys) == 0 && len(done.Later) == 0:
-		return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("nothing was reverted, because the keys of r%d already have their earlier values", r.revision)}
 	case errors.Is(err, client.ErrConflict) && len(done.Keys) == 0:
-		return cmdline.ExitError{Code: session.ExitNotMet, Err: fmt.Errorf("nothing was reverted, because the keys of r%d already have their earlier values; %s", r.revision, laterChanges(done.Later, refused.Count))}
+		why = fmt.Sprintf("the keys of r%d already have their earlier values", r.revision)
+		if len(done.Later) > 0 {
+			why += "; " + laterChanges(done.Later, refused.Count)
+		}
+		return cmdline.ExitError{Code: session.ExitNotMet, Err: errors.New("nothing was reverted, because " + why)}
 	case len(done.Later) > 0:
 		code, why = session.ExitNotMet, laterChanges(done.Later, refused.Count)
 	case errors.Is(err, client.ErrConflict) && refused.Count > 0:

@@ -4,12 +4,12 @@ import (
 	"encoding/base64"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/client/api"
 )
 
@@ -282,16 +282,16 @@ func printable(text string) bool {
 }
 
 var (
-	signedNumber = regexp.MustCompile(`^[-+][0-9]*[.,]?[0-9]+([eE][-+]?[0-9]+)?$`)
+	signedNumber = lazyregexp.New(`^[-+][0-9]*[.,]?[0-9]+([eE][-+]?[0-9]+)?$`)
 	// innerFormula matches a formula that a spreadsheet finds if it expects another separator.
-	innerFormula = regexp.MustCompile(`[,;\t\n][ "]*=|[,;\t][ "]*[-+@]\w*[(|]`)
+	innerFormula = lazyregexp.New(`[,;\t\n][ "]*=|[,;\t][ "]*[-+@]\w*[(|]`)
 )
 
 // isFormula reports whether a spreadsheet may execute text (CSV injection). Quotes do not prevent that.
 func isFormula(text string) bool {
 	first, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(text, unicode.IsSpace))
-	return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber.MatchString(text) ||
-		strings.ContainsAny(text, "=(|") && innerFormula.MatchString(text)
+	return strings.ContainsRune("=+-@＝＋－＠", first) && !signedNumber().MatchString(text) ||
+		strings.ContainsAny(text, "=(|") && innerFormula().MatchString(text)
 }
 
 // base64Cell encodes text. Base64 can begin with a plus sign, so it then gets a line break before it,

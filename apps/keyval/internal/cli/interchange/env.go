@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/client/api"
 )
 
 // envName matches a variable name. Shells do not allow dots and dashes, but they are common.
-var envName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
+var envName = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_.-]*$`)
 
 // envReader reads NAME=VALUE lines in the syntax that all .env tools agree on, and rejects what they
 // interpret differently. Where they agree with each other but not with a shell, it warns. A line that
@@ -56,7 +56,7 @@ func (r *envReader) read(item func(Item, int) error) error {
 		if words := strings.Fields(name); len(words) == 2 && words[0] == "export" {
 			name, r.exported = words[1], true
 		}
-		if last != '=' || !envName.MatchString(name) {
+		if last != '=' || !envName().MatchString(name) {
 			return refusef(r.line, "expected NAME=VALUE, not %s", shortened(name))
 		}
 		if r.separated && strings.HasPrefix(name, "spring.config.activate.") {
@@ -125,15 +125,15 @@ func (r *envReader) value(spaced bool) (string, error) {
 
 var (
 	// envNext matches what separates a value from the next assignment on its line.
-	envNext = regexp.MustCompile(`^(?:([ \t]*;[ \t]*)export[ \t]+|([ \t]*;[ \t]+|[ \t]+))[A-Za-z_][A-Za-z0-9_]*=`)
+	envNext = lazyregexp.New(`^(?:([ \t]*;[ \t]*)export[ \t]+|([ \t]*;[ \t]+|[ \t]+))[A-Za-z_][A-Za-z0-9_]*=`)
 	// envEnd matches a semicolon that ends a line.
-	envEnd = regexp.MustCompile(`^[ \t]*;(?:[ \t]+#[^\r\n]*|[ \t]*)(?:[\r\n]|$)`)
+	envEnd = lazyregexp.New(`^[ \t]*;(?:[ \t]+#[^\r\n]*|[ \t]*)(?:[\r\n]|$)`)
 	// envComment matches the start of a comment after a value.
-	envComment = regexp.MustCompile(`[ \t]#`)
+	envComment = lazyregexp.New(`[ \t]#`)
 	// hclComment matches a comment after a value of HCL.
-	hclComment = regexp.MustCompile(`^(?:[\w.-]+|[\[{].*[\]}])[ \t]*/[/*]`)
+	hclComment = lazyregexp.New(`^(?:[\w.-]+|[\[{].*[\]}])[ \t]*/[/*]`)
 	// envUnlikeShell matches an unquoted value that a shell accepts, but reads differently.
-	envUnlikeShell = regexp.MustCompile(`^[^ \t]*(?:;|[ \t]+[A-Za-z_][A-Za-z0-9_]*=)`)
+	envUnlikeShell = lazyregexp.New(`^[^ \t]*(?:;|[ \t]+[A-Za-z_][A-Za-z0-9_]*=)`)
 )
 
 // skipToAssignment consumes the separator after a value if the line begins with export and has
@@ -150,7 +150,7 @@ func (r *envReader) skipToAssignment() (bool, error) {
 	if ignoreEOF(err) != nil {
 		return false, err
 	}
-	m := envNext.FindSubmatch(ahead)
+	m := envNext().FindSubmatch(ahead)
 	if r.more = m != nil; !r.more {
 		return false, nil
 	}
@@ -174,7 +174,7 @@ func (r *envReader) rest() (string, error) {
 		return "", err
 	}
 	text, _, err := r.in.until("\r\n")
-	if r.exported && envEnd.MatchString(text) {
+	if r.exported && envEnd().MatchString(text) {
 		return "", err
 	}
 	return text, err
@@ -197,7 +197,7 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if at := envComment.FindStringIndex(rest); at != nil {
+	if at := envComment().FindStringIndex(rest); at != nil {
 		value, comment := word+rest[:at[0]], rest[at[0]:]
 		if quote := cmp.Or(openQuote(value), openQuote(comment)); quote != "" && strings.Contains(value, quote) && strings.Contains(comment, quote) {
 			return "", refusef(r.line, "some tools read this # as a comment, others as part of the quoted text: put the whole value in %s", otherQuotes[quote])
@@ -208,24 +208,24 @@ func (r *envReader) bare(indented, spaced bool) (string, error) {
 	switch {
 	case strings.HasPrefix(text, "`"):
 		return "", refusef(r.line, "some tools treat ` as a quote, others as part of the value: put the value in single quotes")
-	case spaced && hclComment.MatchString(text):
+	case spaced && hclComment().MatchString(text):
 		return "", refusef(r.line, "// or /* may begin a comment, which .env files do not have: remove the comment, or put the value in single quotes")
 	case strings.Contains(text, `\`):
 		r.warn(`kept the backslashes of a value, which a shell or Java reads as escapes: put it in single quotes, or use -format properties for a Java file`)
-	case envUnlikeShell.MatchString(text), r.exported && (strings.ContainsAny(text, " \t'\"`$&|<>") || strings.HasPrefix(text, "~")):
+	case envUnlikeShell().MatchString(text), r.exported && (strings.ContainsAny(text, " \t'\"`$&|<>") || strings.HasPrefix(text, "~")):
 		r.warn("took the rest of the line literally as one value, which a shell would not: put the value in single quotes, and each variable on its own line")
 	}
 	return text, r.checkNoExpansion(text)
 }
 
 // balanced matches quoted text, and an apostrophe inside a word.
-var balanced = regexp.MustCompile(`"[^"]*"|'[^']*'|\pL'\pL`)
+var balanced = lazyregexp.New(`"[^"]*"|'[^']*'|\pL'\pL`)
 
 var otherQuotes = map[string]string{`"`: "single quotes", "'": "double quotes"}
 
 // openQuote returns the quote that text leaves open, or "".
 func openQuote(text string) string {
-	text = balanced.ReplaceAllString(text, "")
+	text = balanced().ReplaceAllString(text, "")
 	if i := strings.IndexAny(text, `"'`); i >= 0 {
 		return text[i : i+1]
 	}
@@ -233,10 +233,10 @@ func openQuote(text string) string {
 }
 
 // variable matches the start of a variable or command substitution, which some tools expand.
-var variable = regexp.MustCompile(`\$[A-Za-z_{($]`)
+var variable = lazyregexp.New(`\$[A-Za-z_{($]`)
 
 func (r *envReader) checkNoExpansion(text string) error {
-	if found := variable.FindString(text); found != "" && !r.literal {
+	if found := variable().FindString(text); found != "" && !r.literal {
 		return refusef(r.line, "some tools expand %s and others do not: to keep it literal, put the value in single quotes, or use -format env:literal", found)
 	}
 	return nil
@@ -311,7 +311,7 @@ type envWriter struct {
 
 // checkVariable returns an error unless kv can be a variable.
 func checkVariable(kv api.KeyValue) error {
-	if !envName.MatchString(kv.Key) {
+	if !envName().MatchString(kv.Key) {
 		remedy := "choose other keys, or another -format"
 		if folder, _, nested := strings.Cut(kv.Key, "/"); nested {
 			remedy = "export the prefix " + shortened(folder+"/") + ", which is stripped by default, or choose another -format"

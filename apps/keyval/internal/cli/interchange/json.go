@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // document reads all JSON formats. It detects the format at the first key.
@@ -72,13 +73,13 @@ func (d *document) read() error {
 }
 
 // hasRemedy matches an error that names a flag to use.
-var hasRemedy = regexp.MustCompile(` -(format|encoding|file)\b`)
+var hasRemedy = lazyregexp.New(` -(format|encoding|file)\b`)
 
 // advise adds a remedy to an error before the first record, when the detected format may be wrong.
 func (d *document) advise(err error, remedy string) error {
 	wrong, ok := errors.AsType[*Error](err)
 	guessed := d.asked == FormatAuto && d.format != FormatJSON && d.records == 0
-	if ok && guessed && !hasRemedy.MatchString(wrong.Reason) {
+	if ok && guessed && !hasRemedy().MatchString(wrong.Reason) {
 		return refusef(wrong.Line, "%s%s", wrong.Reason, remedy)
 	}
 	return err
@@ -145,7 +146,7 @@ func (d *document) object() error {
 		return d.record()
 	}
 	var seen []string
-	first, wrapped, retyped := true, false, retypedListing.Match(start)
+	first, wrapped, retyped := true, false, retypedListing().Match(start)
 	err := d.in.list(func() error {
 		name, line, err := d.in.name()
 		if err != nil {
@@ -271,7 +272,7 @@ func (d *document) field(parent path, name string, line int) (hash uint64, _ err
 
 // retypedListing matches the start of a GET /keys response whose revision another program has
 // turned into a string or null.
-var retypedListing = regexp.MustCompile(`^\{\s*"revision"\s*:\s*("[0-9]*"|null)\s*,\s*"items"\s*:\s*\[`)
+var retypedListing = lazyregexp.New(`^\{\s*"revision"\s*:\s*("[0-9]*"|null)\s*,\s*"items"\s*:\s*\[`)
 
 // isEnvelope reports whether an object whose first field is name, with a value of the kind c,
 // is a response from etcd or GET /keys that wraps a list of keys.

@@ -8,9 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // tableReading tries each separator on the start of a file. It fails unless exactly one fits.
@@ -291,14 +292,14 @@ func isValueTitle(c cell) bool {
 
 // endsIn reports whether the last word of a cell, such as config-key, configKey or Default Value, is one of words.
 func endsIn(c cell, words []string) bool {
-	text := strings.ToLower(camelHump.ReplaceAllString(strings.TrimSpace(c.text), "$1 $2"))
+	text := strings.ToLower(camelHump().ReplaceAllString(strings.TrimSpace(c.text), "$1 $2"))
 	return slices.Contains(words, text[strings.LastIndexAny(text, " _-.")+1:])
 }
 
-var camelHump = regexp.MustCompile(`(\p{Ll})(\p{Lu})`)
+var camelHump = lazyregexp.New(`(\p{Ll})(\p{Lu})`)
 
 // capitalized matches a word such as Setting.
-var capitalized = regexp.MustCompile(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
+var capitalized = lazyregexp.New(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
 
 // looksLikeHeader reports whether a row may be a header, because of its words or because it looks
 // different from all later rows.
@@ -312,8 +313,8 @@ func looksLikeHeader(row []cell, others [][]cell) bool {
 	if namesValues(row) && !slices.ContainsFunc(others, namesValues) {
 		return true
 	}
-	if capitalized.MatchString(row[0].text) && capitalized.MatchString(row[1].text) && len(others) > 0 &&
-		all(others, func(r []cell) bool { return !capitalized.MatchString(r[0].text) }) {
+	if capitalized().MatchString(row[0].text) && capitalized().MatchString(row[1].text) && len(others) > 0 &&
+		all(others, func(r []cell) bool { return !capitalized().MatchString(r[0].text) }) {
 		return true
 	}
 	if filled(row) == 1 && len(others) > 0 && all(others, func(r []cell) bool { return filled(r) > 1 }) {
@@ -327,11 +328,11 @@ func looksLikeHeader(row []cell, others [][]cell) bool {
 			return true
 		}
 	}
-	return !number.MatchString(row[1].text) && all(others, func(r []cell) bool { return number.MatchString(r[1].text) })
+	return !number().MatchString(row[1].text) && all(others, func(r []cell) bool { return number().MatchString(r[1].text) })
 }
 
 // number matches a number or a date.
-var number = regexp.MustCompile(`^ *[-+]?[0-9][-0-9.,:/ ]*$`)
+var number = lazyregexp.New(`^ *[-+]?[0-9][-0-9.,:/ ]*$`)
 
 func all(rows [][]cell, is func([]cell) bool) bool {
 	return !slices.ContainsFunc(rows, func(r []cell) bool { return !is(r) })

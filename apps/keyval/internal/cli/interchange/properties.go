@@ -1,18 +1,19 @@
 package interchange
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // propertySpace is the white space of a properties file.
 const propertySpace = " \t\f"
 
 // propertyEntry splits an entry into its key and its value, both still escaped.
-var propertyEntry = regexp.MustCompile(`^((?:[^\\=: \t\f]|\\.)*)[ \t\f]*[=:]?[ \t\f]*`)
+var propertyEntry = lazyregexp.New(`^((?:[^\\=: \t\f]|\\.)*)[ \t\f]*[=:]?[ \t\f]*`)
 
 // readProperties reads a file as java.util.Properties does.
 func readProperties(in *input, _ *notes, item func(Item, int) error) error {
@@ -32,7 +33,7 @@ func readProperties(in *input, _ *notes, item func(Item, int) error) error {
 		if entry = strings.TrimLeft(entry, propertySpace); entry == "" || isPropertyComment(entry) {
 			continue
 		}
-		m := propertyEntry.FindStringSubmatch(entry)
+		m := propertyEntry().FindStringSubmatch(entry)
 		key, err := unescapeProperty(m[1], line)
 		if err != nil {
 			return err

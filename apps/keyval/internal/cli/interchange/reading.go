@@ -5,9 +5,10 @@ package interchange
 import (
 	"bytes"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // A reading is a parser for one format.
@@ -29,9 +30,9 @@ var extensions = map[string]Format{
 
 var (
 	// beginsJSON matches the start of an object, an array or a comment, but not a section of INI or TOML.
-	beginsJSON = regexp.MustCompile(`^(?:\{|\[[^[\pL]|/[/*])`)
+	beginsJSON = lazyregexp.New(`^(?:\{|\[[^[\pL]|/[/*])`)
 	// beginsObject matches the start of a JSON object, alone or in an array.
-	beginsObject = regexp.MustCompile(`^(?:\[\s*)?\{\s*"`)
+	beginsObject = lazyregexp.New(`^(?:\[\s*)?\{\s*"`)
 )
 
 // formatOfFile returns the format that a file's name selects, provided that its text can have it.
@@ -42,14 +43,14 @@ func formatOfFile(file string, begin []byte) (Format, error) {
 		format, known = FormatEnv, true
 	}
 	switch {
-	case slices.Contains([]string{".ini", ".toml", ".tfvars", ".tf", ".hcl"}, filepath.Ext(name)) && !beginsObject.Match(begin):
+	case slices.Contains([]string{".ini", ".toml", ".tfvars", ".tf", ".hcl"}, filepath.Ext(name)) && !beginsObject().Match(begin):
 		return "", refusef(0, "INI, TOML and HCL are not supported: convert the file to JSON or YAML, or %s", storeWhole)
-	case !known && !beginsJSON.Match(begin):
+	case !known && !beginsJSON().Match(begin):
 		return "", refusef(0, "the text is not JSON, and no file extension tells its format: use -format with yaml, csv, tsv, env, properties or redis, or %s", storeWhole)
 	case !known, format == FormatAuto:
 		return FormatAuto, nil
 	case format == FormatYAML && !bytes.HasPrefix(begin, []byte(`{"key":`)): // an object is valid YAML, but an export means something else
-	case beginsObject.Match(begin):
+	case beginsObject().Match(begin):
 		return "", refusef(0, "the text looks like JSON, but the file's name says %s: use -format keyval for an export, -format json for an object, or -format %[1]s", format)
 	}
 	return format, nil

@@ -133,4 +133,4 @@ func (w lineWriter) Write(kv api.KeyValue) error { return encodeJSON(w.to, kv) }
 func (w lineWriter) Close() error { return nil }
 
 // encodeJSON writes v and a line end.
-func encodeJSON(to io.Writer, v any) error { return safejson.NewEncoder(to).Encode(v) }
+func encodeJSON(to io.Writer, v any) error { return safejson.WriteLine(to, v) }

@@ -1,9 +1,10 @@
 package interchange
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // redisCommand is the command whose output [readRedis] reads.
@@ -49,7 +50,7 @@ func readRedis(in *input, _ *notes, item func(Item, int) error) error {
 }
 
 // redisBare matches what redis-cli prints without quotes: numbers and keywords.
-var redisBare = regexp.MustCompile(`^(|[-+0-9.eE]+|-?inf|nan|true|false|NULL|NIL|ERROR)$`)
+var redisBare = lazyregexp.New(`^(|[-+0-9.eE]+|-?inf|nan|true|false|NULL|NIL|ERROR)$`)
 
 // redisText reads a field and its terminator: a comma, a line end, or 0 at the end. Numbers are
 // unquoted.
@@ -57,7 +58,7 @@ func redisText(in *input, line int) (text string, bare bool, last byte, err erro
 	if c, err := in.peek(); err != nil || c != '"' {
 		text, last, err = in.until(",\r\n")
 		text = strings.TrimSpace(text)
-		if err == nil && !redisBare.MatchString(text) {
+		if err == nil && !redisBare().MatchString(text) {
 			err = refusef(line, "%s is not in quotes: import the unmodified output of %s", shortened(text), redisCommand)
 		}
 		return text, true, last, err

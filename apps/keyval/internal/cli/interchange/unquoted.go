@@ -27,7 +27,7 @@ func readUnquoted(in *input, _ *notes, item func(Item, int) error) error {
 			continue
 		}
 		name, value, found := strings.Cut(text, "=")
-		if !found || !envName.MatchString(name) {
+		if !found || !envName().MatchString(name) {
 			return refusef(line, "expected NAME=VALUE, not %s", shortened(name))
 		}
 		if err := item(Item{Key: name, Value: []byte(value)}, line); err != nil {

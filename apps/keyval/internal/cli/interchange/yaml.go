@@ -6,13 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"regexp"
 	"slices"
 	"sort"
 	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
@@ -48,14 +48,14 @@ func readYAML(in *input, index bool, n *notes, item func(Item, int) error) error
 }
 
 var (
-	yamlError = regexp.MustCompile(`^yaml: (?:line \d+: )?`)
+	yamlError = lazyregexp.New(`^yaml: (?:line \d+: )?`)
 	// yamlVersion matches a directive that the parser rejects, although it reads that version's syntax.
-	yamlVersion = regexp.MustCompile(`^((?:\s|#.*\n)*%YAML 1\.)2`)
+	yamlVersion = lazyregexp.New(`^((?:\s|#.*\n)*%YAML 1\.)2`)
 )
 
 // parseYAML returns the only document that is not empty, or nil if there is none.
 func parseYAML(text []byte) (root *yaml.Node, _ error) {
-	text = yamlVersion.ReplaceAll(text, []byte("${1}1"))
+	text = yamlVersion().ReplaceAll(text, []byte("${1}1"))
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	for {
 		var document yaml.Node
@@ -64,7 +64,7 @@ func parseYAML(text []byte) (root *yaml.Node, _ error) {
 			return root, nil
 		}
 		if err != nil {
-			return nil, refusef(yamlErrorLine(text), "invalid YAML: %s: check the indentation and the quotes, or %s", yamlError.ReplaceAllString(err.Error(), ""), storeWhole)
+			return nil, refusef(yamlErrorLine(text), "invalid YAML: %s: check the indentation and the quotes, or %s", yamlError().ReplaceAllString(err.Error(), ""), storeWhole)
 		}
 		switch n := document.Content[0]; {
 		case n.Kind == yaml.ScalarNode && n.Tag == "!!null":

@@ -352,7 +352,7 @@ func delCommand() *cmdline.Command {
 // there is one, because the revert needs permission to read all keys that it looks at.
 func undoDeletion(s *session.Session, cmd *cmdline.Command, keys *session.RangeFlags, revision uint64) string {
 	folder := keys.ByFrom.String()
-	whole := strings.HasSuffix(folder, "/") && keys.ByTo.String() == folder[:len(folder)-1]+"0" // the byte after the slash
+	whole := strings.HasSuffix(folder, "/") && keys.ByTo.String() == api.PrefixEnd(folder)
 	for !whole && !strings.HasPrefix(keys.ByTo.String(), folder) {
 		folder = folder[:len(folder)-1]
 	}
@@ -389,7 +389,7 @@ func warnEvicted(s *session.Session, holders []recipes.Holder) {
 		if h.Leads {
 			what = "the leadership of"
 		}
-		_, _ = fmt.Fprintf(s.Stderr, "keyval: %s has lost %s %q and is being told to stop\n", session.Cell(string(h.Value), cmdline.MaxShown), what, h.Name)
+		_, _ = fmt.Fprintf(s.Stderr, "keyval: %s has lost %s %q and is being told to stop\n", session.ValueCell(h.Value), what, h.Name)
 	}
 }
 

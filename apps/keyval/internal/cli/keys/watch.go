@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -67,13 +67,13 @@ type watchStart struct {
 	at session.MomentFlag
 }
 
-var eventID = regexp.MustCompile(`^[rR]?(([0-9]+)(?:\.([0-9]+))?)$`)
+var eventID = lazyregexp.New(`^[rR]?(([0-9]+)(?:\.([0-9]+))?)$`)
 
 func (w *watchStart) setting() *cmdline.Setting {
 	f := w.at.Flag("since", "start after this event ID, revision or time, which must be in the recent history; a bare number is a revision")
 	parseTime := f.Parse
 	f.Shown, f.Parse = "now", func(text string) error {
-		m := eventID.FindStringSubmatch(text)
+		m := eventID().FindStringSubmatch(text)
 		if m == nil {
 			return parseTime(text)
 		}
@@ -206,7 +206,7 @@ func event(s *session.Session, e api.Event) error {
 	}
 	line := fmt.Sprintf("%-6s  %-6s  %s", e.ID, e.Type, session.Cell(e.Key, len(e.Key)))
 	if e.Type == api.EventPut {
-		line += "  " + session.Cell(string(e.Value), cmdline.MaxShown)
+		line += "  " + session.ValueCell(e.Value)
 	}
 	return s.Line(line)
 }

@@ -4,12 +4,13 @@
 package safejson
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // NewEncoder returns an encoder that escapes all control characters, and no HTML.
@@ -17,6 +18,20 @@ func NewEncoder(to io.Writer) *json.Encoder {
 	e := json.NewEncoder(escaper{to})
 	e.SetEscapeHTML(false)
 	return e
+}
+
+// WriteLine writes v as an encoder from [NewEncoder] does. It is faster for the types of which there are
+// many, because it does not validate the result of their MarshalJSON.
+func WriteLine(to io.Writer, v any) error {
+	switch v.(type) {
+	case api.KeyValue, api.Event, *api.Change, api.Difference:
+		text, err := v.(json.Marshaler).MarshalJSON()
+		if err == nil {
+			_, err = to.Write(append(Escape(text), '\n'))
+		}
+		return err
+	}
+	return NewEncoder(to).Encode(v)
 }
 
 // escaper relies on an encoder writing a whole document at once.
@@ -32,20 +47,24 @@ func (e escaper) Write(document []byte) (int, error) {
 // Escape returns valid JSON with the remaining control characters in its strings escaped.
 func Escape(document []byte) []byte {
 	var escaped []byte
-	for {
-		i := bytes.IndexFunc(document, isControl)
-		switch {
-		case i < 0 && escaped == nil:
-			return document
-		case i < 0:
-			return append(escaped, document...)
+	copied := 0
+	for i := 0; i < len(document); {
+		if document[i] < unicode.MaxASCII {
+			i++
+			continue
 		}
 		r, size := utf8.DecodeRune(document[i:])
-		escaped = fmt.Appendf(append(escaped, document[:i]...), `\u%04x`, r)
-		document = document[i+size:]
+		if isControl(r) {
+			escaped, copied = fmt.Appendf(append(escaped, document[copied:i]...), `\u%04x`, r), i+size
+		}
+		i += size
 	}
+	if escaped == nil {
+		return document
+	}
+	return append(escaped, document[copied:]...)
 }
 
 func isControl(r rune) bool {
-	return r >= unicode.MaxASCII && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r))
+	return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)
 }

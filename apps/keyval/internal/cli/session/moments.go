@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/moment"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -34,7 +34,7 @@ type MomentFlag struct {
 	Revision uint64
 }
 
-var revisionPattern = regexp.MustCompile(`^[rR]\d+$`)
+var revisionPattern = lazyregexp.New(`^[rR]\d+$`)
 
 // Flag returns the flag.
 func (f *MomentFlag) Flag(name, usage string) *cmdline.Setting {
@@ -53,7 +53,7 @@ func (f *MomentFlag) FlagWithAlias(name, alias, usage string) *cmdline.Setting {
 // Parse sets the moment. Tz is the variable from which the location of now was loaded. Errors leave
 // out the text, which the caller prints.
 func (f *MomentFlag) Parse(text string, now time.Time, tz string) (err error) {
-	if revisionPattern.MatchString(text) {
+	if revisionPattern().MatchString(text) {
 		err = cmdline.Count(&f.Revision, 0, math.MaxInt64)(text[1:])
 		f.Moment = client.Revision(f.Revision)
 		return err
@@ -63,7 +63,7 @@ func (f *MomentFlag) Parse(text string, now time.Time, tz string) (err error) {
 		f.Moment = client.Time(f.Time)
 		return checkZone(bare, now, tz)
 	}
-	if revisionPattern.MatchString("r" + text) { // a bare number that is not a Unix time
+	if revisionPattern().MatchString("r" + text) { // a bare number that is not a Unix time
 		ambiguous, is := errors.AsType[*moment.AmbiguousError](err)
 		isDate := is && strings.Contains(ambiguous.Choices[0], "-") // such as 20261223
 		if !f.Strict && !isDate {
@@ -78,7 +78,7 @@ func (f *MomentFlag) Parse(text string, now time.Time, tz string) (err error) {
 
 // IsBareNumber reports whether the flag was given as only digits.
 func (f *MomentFlag) IsBareNumber() bool {
-	return f.Given() && revisionPattern.MatchString("r"+f.String())
+	return f.Given() && revisionPattern().MatchString("r"+f.String())
 }
 
 // NoteBareRevisions says how bare numbers were read, since elsewhere they can mean seconds.
@@ -117,7 +117,7 @@ func (s *Session) CheckMoments(ctx context.Context, keys client.Range, options [
 // RevisionNumber returns a parser for a revision, written as 123 or as r123.
 func RevisionNumber(to *uint64) func(string) error {
 	return func(text string) error {
-		if revisionPattern.MatchString(text) {
+		if revisionPattern().MatchString(text) {
 			text = text[1:]
 		}
 		if cmdline.Count(to, 1, math.MaxInt64)(text) != nil {
@@ -130,7 +130,7 @@ func RevisionNumber(to *uint64) func(string) error {
 // looksLikeMoment reports whether text is a time, or a revision such as r123.
 func looksLikeMoment(text string) bool {
 	_, err := moment.Parse(strings.TrimPrefix(text, Approximately), time.Now())
-	return err == nil || revisionPattern.MatchString(text)
+	return err == nil || revisionPattern().MatchString(text)
 }
 
 // CheckNumber refuses a Unix time that has as many digits as the cluster's revision. In a cluster that
@@ -153,12 +153,12 @@ func (f *MomentFlag) checkClock(history time.Time) error {
 }
 
 // utcPattern matches the values of TZ that mean UTC, such as UTC0.
-var utcPattern = regexp.MustCompile(`^:?(?i:UTC|[A-Z]{3,}[-+]?0+)?$`)
+var utcPattern = lazyregexp.New(`^:?(?i:UTC|[A-Z]{3,}[-+]?0+)?$`)
 
 // checkZone refuses a valid time that depends on the local zone if TZ does not name one. Go then
 // silently uses UTC, also for POSIX rules such as JST-9, and a revert would be off by hours.
 func checkZone(text string, now time.Time, tz string) error {
-	if now.Location().String() != "UTC" || utcPattern.MatchString(tz) {
+	if now.Location().String() != "UTC" || utcPattern().MatchString(tz) {
 		return nil
 	}
 	here, _ := moment.Parse(text, now)
@@ -190,13 +190,13 @@ const Approximately = "~"
 // ZonedTime formats a time in the local zone, in a form that a moment flag accepts.
 func ZonedTime(t time.Time) string { return moment.Format(t.Local()) }
 
-var utcTime = regexp.MustCompile(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
+var utcTime = lazyregexp.New(`\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ`)
 
 // LocalTimes converts the times in a node's message from UTC to the local zone. They follow any
 // quoted text, which is the user's and stays unchanged.
 func LocalTimes(message string) string {
 	i := strings.LastIndex(message, `"`) + 1
-	return message[:i] + utcTime.ReplaceAllStringFunc(message[i:], func(text string) string {
+	return message[:i] + utcTime().ReplaceAllStringFunc(message[i:], func(text string) string {
 		t, err := time.Parse(time.RFC3339, text)
 		if err != nil {
 			return text

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -21,7 +21,7 @@ func SortedMembers(all []api.Member) []api.Member {
 	return slices.SortedFunc(slices.Values(all), func(a, b api.Member) int { return CompareIDs(a.ID, b.ID) })
 }
 
-var idPart = regexp.MustCompile(`\d+|.`)
+var idPart = lazyregexp.New(`\d+|.`)
 
 // CompareIDs orders node IDs as the web page does: punctuation before numbers before letters, numbers
 // by value, and by case only if nothing else differs.
@@ -36,7 +36,7 @@ func CompareIDs(a, b string) int {
 		}
 		return "2" + strings.ToLower(part)
 	}
-	order := slices.CompareFunc(idPart.FindAllString(a, -1), idPart.FindAllString(b, -1), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
+	order := slices.CompareFunc(idPart().FindAllString(a, -1), idPart().FindAllString(b, -1), func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 	return cmp.Or(order, cmp.Compare(b, a)) // lower case first
 }
 

@@ -37,7 +37,7 @@ func formatSetting(to *Format, formats []Format) *cmdline.Setting {
 }
 
 // JSON prints one document on a line.
-func (s *Session) JSON(v any) error { return safejson.NewEncoder(s.Stdout).Encode(v) }
+func (s *Session) JSON(v any) error { return safejson.WriteLine(s.Stdout, v) }
 
 // Line prints words on one line, without quoting. As JSON, they are the message of a document.
 func (s *Session) Line(words ...any) error {
@@ -65,20 +65,28 @@ const maxColumn = 160
 
 // Table prints rows in columns.
 func (s *Session) Table(rows ...[]string) error {
-	widths := map[int]int{}
+	var widths []int
 	for _, row := range rows {
-		for i, text := range row {
-			if n := utf8.RuneCountInString(text); n <= maxColumn && i < len(row)-1 {
+		for i := range len(row) - 1 {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
+			if n := utf8.RuneCountInString(row[i]); n <= maxColumn {
 				widths[i] = max(widths[i], n)
 			}
 		}
 	}
+	spaces := strings.Repeat(" ", maxColumn+len("  "))
+	var line []byte
 	for _, row := range rows {
-		padded := slices.Clone(row)
-		for i := range len(row) - 1 {
-			padded[i] = fmt.Sprintf("%-*s", widths[i], row[i])
+		line = line[:0]
+		for i, text := range row {
+			if line = append(line, text...); i < len(row)-1 {
+				line = append(line, spaces[:max(0, widths[i]-utf8.RuneCountInString(text))+len("  ")]...)
+			}
 		}
-		if _, err := fmt.Fprintln(s.Stdout, strings.Join(padded, "  ")); err != nil {
+		line = append(line, '\n')
+		if _, err := s.Stdout.Write(line); err != nil {
 			return err
 		}
 	}
@@ -86,11 +94,12 @@ func (s *Session) Table(rows ...[]string) error {
 }
 
 // KeyRows returns the table rows for keys, including their values if present.
-func KeyRows(items []api.KeyValue) (rows [][]string) {
+func KeyRows(items []api.KeyValue) [][]string {
+	rows := make([][]string, 0, len(items))
 	for _, kv := range items {
-		row := []string{Cell(kv.Key, len(kv.Key)), strconv.FormatUint(kv.ModRevision, 10)}
+		row := append(make([]string, 0, 3), Cell(kv.Key, len(kv.Key)), strconv.FormatUint(kv.ModRevision, 10))
 		if kv.Value != nil {
-			row = append(row, Cell(string(kv.Value), cmdline.MaxShown))
+			row = append(row, ValueCell(kv.Value))
 		}
 		rows = append(rows, row)
 	}
@@ -109,15 +118,30 @@ func KeyHeading(withValues bool) []string {
 // Cell formats text for a table. It truncates text longer than limit, and quotes text that is
 // empty, unprintable or otherwise ambiguous.
 func Cell(text string, limit int) string {
-	plain := text != "" && text[0] != '"' && text == strings.TrimSpace(text) && utf8.ValidString(text) &&
-		!strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
 	switch {
 	case len(text) > limit:
 		return cmdline.QuoteTruncated(text)
-	case plain:
+	case text != "" && text[0] != '"' && text == strings.TrimSpace(text) && isPrintable(text):
 		return text
 	}
 	return strconv.Quote(text)
+}
+
+func isPrintable(text string) bool {
+	for i := range len(text) {
+		if text[i] < ' ' || text[i] > '~' {
+			return utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) })
+		}
+	}
+	return true
+}
+
+// ValueCell is [Cell] for a value. Its cost does not depend on the value's size.
+func ValueCell(value []byte) string {
+	if len(value) > cmdline.MaxShown {
+		return cmdline.QuoteTruncated(value)
+	}
+	return Cell(string(value), cmdline.MaxShown)
 }
 
 // KeyCount returns "1 key" or "N keys".

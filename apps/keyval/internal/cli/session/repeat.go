@@ -2,11 +2,11 @@ package session
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 )
 
@@ -55,7 +55,7 @@ func (s *Session) chosenFlags() (words []string) {
 	return words
 }
 
-var mentionedCommand = regexp.MustCompile(`\bkeyval [a-z]+( [a-z]+)?`)
+var mentionedCommand = lazyregexp.New(`\bkeyval [a-z]+( [a-z]+)?`)
 
 // ForCluster makes the commands in a sentence of advice go to this cluster, as [Session.Command] does. It
 // leaves advice alone that names a cluster itself.
@@ -64,7 +64,7 @@ func (s *Session) ForCluster(advice string) string {
 	if len(flags) == 0 || strings.Contains(advice, "-endpoints") {
 		return advice
 	}
-	return mentionedCommand.ReplaceAllStringFunc(advice, func(text string) string {
+	return mentionedCommand().ReplaceAllStringFunc(advice, func(text string) string {
 		cmd, words := s.root, strings.Fields(text)
 		for _, word := range words[1:] {
 			cmd = cmp.Or(cmd.Subcommand(word), cmd)

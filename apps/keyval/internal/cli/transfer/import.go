@@ -270,7 +270,7 @@ func (i *importer) preview(ctx context.Context) error {
 	count, err := i.read(ctx, "reading", false, func(item interchange.Item) error {
 		i.remember(item)
 		if len(rows) < previewKeys {
-			rows = append(rows, []string{session.Cell(item.Key, len(item.Key)), session.Cell(string(item.Value), cmdline.MaxShown)})
+			rows = append(rows, []string{session.Cell(item.Key, len(item.Key)), session.ValueCell(item.Value)})
 		}
 		return nil
 	})

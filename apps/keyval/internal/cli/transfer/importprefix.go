@@ -272,7 +272,6 @@ func (p *prefixImporter) pruneGuard() (guards []api.Compare) {
 	if !p.prune {
 		return nil
 	}
-	end := func(folder string) string { return strings.TrimSuffix(folder, "/") + "0" } // the byte after the slash
 	from := p.prefix
 	guardUpTo := func(to string) {
 		if from < to {
@@ -281,9 +280,9 @@ func (p *prefixImporter) pruneGuard() (guards []api.Compare) {
 	}
 	for _, folder := range p.leaseDirs {
 		guardUpTo(folder)
-		guards, from = append(guards, api.Compare{Prefix: folder, Target: api.TargetLease, Op: api.NotEqual}), end(folder)
+		guards, from = append(guards, api.Compare{Prefix: folder, Target: api.TargetLease, Op: api.NotEqual}), api.PrefixEnd(folder)
 	}
-	guardUpTo(end(p.prefix))
+	guardUpTo(api.PrefixEnd(p.prefix))
 	return guards
 }
 

@@ -87,7 +87,7 @@ func (p *prefixImporter) list(added, changed, deleted []string) error {
 		if w.Want == nil {
 			continue
 		}
-		label, value := "changed", session.Cell(string(w.Want.Value), cmdline.MaxShown)
+		label, value := "changed", session.ValueCell(w.Want.Value)
 		switch {
 		case w.Now == nil:
 			label = "added"
@@ -97,7 +97,7 @@ func (p *prefixImporter) list(added, changed, deleted []string) error {
 			value = "(see below)"
 			diffs.WriteString(linediff.UnifiedDiff(w.Key, linediff.Side{Kv: w.Now}, linediff.Side{Kv: w.Want, Source: p.label()}))
 		default:
-			value = session.Cell(string(w.Now.Value), cmdline.MaxShown) + " -> " + value
+			value = session.ValueCell(w.Now.Value) + " -> " + value
 		}
 		rows = append(rows, []string{label, session.Cell(w.Key, len(w.Key)), value})
 	}

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -14,6 +13,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 )
 
@@ -34,7 +34,7 @@ const (
 const guardText = "This data directory belongs to keyval. This file keeps etcd from starting here without any keys.\n"
 
 // etcdLogName matches the files of etcd's log.
-var etcdLogName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
+var etcdLogName = lazyregexp.New(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
 
 // exists also counts a file that cannot be reached, such as a link into an unmounted file system.
 func exists(elem ...string) bool {
@@ -60,7 +60,7 @@ func etcdLogs(member string) (files []string, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		if etcdLogName.MatchString(e.Name()) {
+		if etcdLogName().MatchString(e.Name()) {
 			files = append(files, filepath.Join(wal, e.Name()))
 		}
 	}

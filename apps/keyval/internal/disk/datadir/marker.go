@@ -7,8 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // Format is the newest marker format that this program reads. Raise it when adding a field, because
@@ -114,7 +115,7 @@ func (f markerFile) marker() (Marker, error) {
 		return Marker{}, errors.New("node_id is missing")
 	case f.LogStore == "":
 		return Marker{}, errors.New("log_store is missing")
-	case f.LogDir != "" && !copyDirName.MatchString(f.LogDir):
+	case f.LogDir != "" && !copyDirName().MatchString(f.LogDir):
 		return Marker{}, fmt.Errorf("log_dir is %q, not log and a number", f.LogDir)
 	case f.LogDir != "" && f.Format < 2:
 		return Marker{}, errors.New("log_dir in a marker of format 1")
@@ -146,6 +147,6 @@ func (f markerFile) marker() (Marker, error) {
 func knownGuard(g string) bool { return g == "on" || g == "strict" || g == "off" }
 
 // copyDirName matches the name of a log directory that a migration created.
-var copyDirName = regexp.MustCompile(`^log\.[1-9][0-9]{0,8}$`)
+var copyDirName = lazyregexp.New(`^log\.[1-9][0-9]{0,8}$`)
 
 func (m Marker) logDir() string { return cmp.Or(m.LogDir, logName) }

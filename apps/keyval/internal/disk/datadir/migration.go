@@ -219,7 +219,7 @@ func (d *Dir) readMigration() (f migrationFile, there bool, err error) {
 	if err := dec.Decode(&f); err != nil {
 		return f, false, fmt.Errorf("%s cannot be read: remove it with keyval log migrate -prune %s: %w", name, shellword.Quote(d.path), err)
 	}
-	if f.Format != migrationFormat || !copyDirName.MatchString(f.To) {
+	if f.Format != migrationFormat || !copyDirName().MatchString(f.To) {
 		return f, false, fmt.Errorf("%s has format %d, but this program supports %d: upgrade it, or remove the copy with keyval log migrate -prune %s",
 			name, f.Format, migrationFormat, shellword.Quote(d.path))
 	}
@@ -289,7 +289,7 @@ func (d *Dir) logDirs() (names []string, err error) {
 		return nil, d.explain("cannot read", err)
 	}
 	for _, e := range entries {
-		if e.Name() == logName || copyDirName.MatchString(e.Name()) {
+		if e.Name() == logName || copyDirName().MatchString(e.Name()) {
 			names = append(names, e.Name())
 		}
 	}

@@ -12,13 +12,13 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -97,7 +97,7 @@ func withoutPrefixes(r *Report, x *Examination) *Report {
 }
 
 // prefixSamples matches the lines of metrics that name a prefix.
-var prefixSamples = regexp.MustCompile(`(?m)^keyval_\w+\{prefix=".*\n?`)
+var prefixSamples = lazyregexp.New(`(?m)^keyval_\w+\{prefix=".*\n?`)
 
 func (a *Archive) add(name string, content []byte) {
 	if a.contents[name] == nil {
@@ -148,7 +148,7 @@ func (a *Archive) addMember(m *Member) error {
 		}
 	}
 	if m.Metrics != nil {
-		a.add(at+"metrics.txt", prefixSamples.ReplaceAll(m.Metrics, nil))
+		a.add(at+"metrics.txt", prefixSamples().ReplaceAll(m.Metrics, nil))
 	}
 	return nil
 }

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/sizing"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/storage/bytesize"
@@ -249,11 +249,11 @@ func (a appends) quantile(q float64) float64 {
 
 // appendSample matches a line of the histogram of appends in a node's metrics. A node has one log store. A
 // parser of the whole format would link Prometheus into every node.
-var appendSample = regexp.MustCompile(`(?m)^keyval_log_store_seconds_(bucket|sum|count)\{call="append".*?(?:le="([^"]+)")?\} (\S+)$`)
+var appendSample = lazyregexp.New(`(?m)^keyval_log_store_seconds_(bucket|sum|count)\{call="append".*?(?:le="([^"]+)")?\} (\S+)$`)
 
 // appendsIn extracts the append statistics from a node's metrics.
 func appendsIn(metrics []byte) (all appends, err error) {
-	for _, m := range appendSample.FindAllStringSubmatch(string(metrics), -1) {
+	for _, m := range appendSample().FindAllStringSubmatch(string(metrics), -1) {
 		upper, errUpper := strconv.ParseFloat(cmp.Or(m[2], "0"), 64)
 		value, errValue := strconv.ParseFloat(m[3], 64)
 		if err := cmp.Or(errUpper, errValue); err != nil {

@@ -6,16 +6,17 @@ import (
 	"encoding/base64"
 	"io"
 	"net"
-	"regexp"
 	"sync"
 	"sync/atomic"
+
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
 
 // maxInspected bounds what a relay keeps of one direction of a connection, in bytes.
 const maxInspected = 1 << 20
 
 // tlsRecords matches the headers of a record with a ClientHello and of one with application data.
-var tlsRecords = regexp.MustCompile(`(?s)\x16\x03[\x01-\x03].{1,2}\x01\x00.*\x17\x03\x03`)
+var tlsRecords = lazyregexp.New(`(?s)\x16\x03[\x01-\x03].{1,2}\x01\x00.*\x17\x03\x03`)
 
 // A relay forwards connections to the receiver, and looks for a word in what passes.
 type relay struct {
@@ -51,7 +52,7 @@ func startRelay(f form, to string, word []byte) (*relay, error) {
 		if contains(passed.Bytes(), word) {
 			r.found.Store(true)
 		}
-		if tlsRecords.Match(passed.Bytes()) {
+		if tlsRecords().Match(passed.Bytes()) {
 			r.tls.Store(true)
 		}
 	}

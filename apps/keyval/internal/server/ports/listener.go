@@ -14,11 +14,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -337,12 +337,12 @@ func (c *sniffConn) Read(p []byte) (int, error) {
 }
 
 // plainHost matches a host that is safe to paste into a shell.
-var plainHost = regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`)
+var plainHost = lazyregexp.New(`^[\w.:\[\]-]{1,260}$`)
 
 // httpsRequired returns the error for a plain HTTP request to host.
 func httpsRequired(host string) *api.Problem {
 	address := "URL"
-	if plainHost.MatchString(host) {
+	if plainHost().MatchString(host) {
 		address = "https://" + host
 	}
 	return reply.NewProblem(http.StatusBadRequest, reply.CodeHTTPSRequired,
@@ -355,7 +355,7 @@ const htmlType = "text/html; charset=utf-8"
 // httpsPage returns the error for a browser that has opened r over plain HTTP, or nil for other clients. It
 // has a link, because a redirect would loop behind a proxy that still forwards plain HTTP.
 func httpsPage(r *http.Request) []byte {
-	if !strings.Contains(r.Header.Get("Accept"), "text/html") || !plainHost.MatchString(r.Host) {
+	if !strings.Contains(r.Header.Get("Accept"), "text/html") || !plainHost().MatchString(r.Host) {
 		return nil
 	}
 	secure := url.URL{Scheme: "https", Host: r.Host, Path: r.URL.Path, RawQuery: r.URL.RawQuery}
