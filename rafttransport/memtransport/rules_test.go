@@ -15,6 +15,9 @@ import (
 func TestRules(t *testing.T) {
 	for _, r := range transporttest.Rules() {
 		t.Run(r.Name, func(t *testing.T) {
+			if r.Name == "random" || r.Name == "random-strict" {
+				t.Skip("it takes long, and the tests of package certify run it with this transport")
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var nodes atomic.Int64

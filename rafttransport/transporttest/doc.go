@@ -12,6 +12,10 @@
 // told to be strict. [RunAt] is for transports whose addresses are not HOST:PORT. [Bench]
 // benchmarks one transport, and [BenchCompare] several side by side.
 //
+// The last rules generate their steps from a seed. Several nodes send requests, pipelines and
+// snapshots of all sizes at once, respond late or with errors, restart and change their addresses. A
+// failure is shrunk to the few steps that repeat it, and names the seed for [SeedEnv].
+//
 // If a transport needs more than an address, such as certificates or settings, the
 // author's Opener adds them to the [rafttransport.Config] it receives. A few rules set
 // Config.TLS themselves. The Opener must then use it or return an error, or the test fails.

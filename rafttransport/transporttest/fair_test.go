@@ -66,7 +66,7 @@ func (p relayingPipeline) Consumer() <-chan raft.AppendFuture {
 func TestRelayInConsumer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := new(memtransport.Network)
-		got, err := firstBroken(func(c rafttransport.Config) (rafttransport.Transport, error) {
+		got, err := firstBroken(fixedRules(), func(c rafttransport.Config) (rafttransport.Transport, error) {
 			inner, err := net.Open(c)
 			if err != nil {
 				return nil, err

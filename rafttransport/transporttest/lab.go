@@ -28,8 +28,7 @@ type lab struct {
 	ofRaft   bool          // the rule is Raft's, which ignores the errors of Close
 	lacks    atomic.Bool   // the transport lacks the feature; see [Rule.optional]
 	skipped  atomic.Pointer[uncheckedError]
-	mixedUp  atomic.Pointer[error] // the first errMixedUp; see [lab.note]
-	panicked chan error            // receives a panic from a request handler
+	panicked chan error // receives a panic from a request handler
 
 	mu    sync.Mutex
 	ended bool
@@ -254,13 +253,6 @@ func (n *node) requests() []any {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append([]any(nil), n.taken...)
-}
-
-// forget releases the memory of the requests that were taken so far.
-func (n *node) forget() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.taken = nil
 }
 
 // stop closes the node, unless it is already stopped. No handler may still be blocked.

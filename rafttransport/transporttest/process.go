@@ -94,8 +94,13 @@ type children struct {
 	temp string // the children's temporary directory, created on demand
 }
 
-// enoughAddresses is more than any rule needs, unless some are in use.
-const enoughAddresses = 16
+// enoughAddresses returns more than the rule needs, unless some are in use.
+func enoughAddresses(rule string) int {
+	if strings.HasPrefix(rule, "random") {
+		return 80
+	}
+	return 16
+}
 
 // check checks the rule that o names, in a child if possible.
 func (c *children) check(l kit.Launch, o order) error {
@@ -104,7 +109,7 @@ func (c *children) check(l kit.Launch, o order) error {
 	}
 	addresses := make(chan []string, 1)
 	go func() { // a counter-based bind would repeat itself in each child
-		all := make([]string, enoughAddresses)
+		all := make([]string, enoughAddresses(o.Rule))
 		for i := range all {
 			all[i] = c.bind()
 		}

@@ -93,13 +93,8 @@ func TestAddressIsNamed(t *testing.T) {
 			"the address node2 is still in use after Close": {names(), keeps},
 			"the bind function returned the same twice":     {func() string { return "the same" }, net.Open},
 		} {
-			for _, r := range peerRules() {
-				if r.Name != "restart" {
-					continue
-				}
-				if err := r.Check(tc.bind, tc.open); err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("got %v, want %q", err, want)
-				}
+			if err := (Rule{check: reopen}).Check(tc.bind, tc.open); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %q", err, want)
 			}
 		}
 		for _, t := range kept {
@@ -125,7 +120,7 @@ func TestMissingFeatureBreaksOneRule(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				bind, open := names(), lacking(new(memtransport.Network))
-				for _, r := range Rules() {
+				for _, r := range fixedRules() {
 					if err := r.Check(bind, open); (err != nil) != (r.Name == want) {
 						t.Errorf("%s: got %v", r.Name, err)
 					}

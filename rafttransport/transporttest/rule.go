@@ -23,6 +23,9 @@ type Rule struct {
 	// Description describes the rule.
 	Description string
 
+	// Reason says in whole sentences why the rule exists.
+	Reason string
+
 	// Source is where the rule comes from, as file:function. A bare file name refers to
 	// hashicorp/raft v1.7.3, where that function misbehaves if a transport breaks the
 	// rule, or that interface documents it. The other rules are advice: they refer to this
@@ -32,6 +35,10 @@ type Rule struct {
 	// waits marks a check that waits for a deadline of the transport's, and does
 	// little else.
 	waits bool
+
+	// generated marks a check that draws its steps from a seed. It divides its time limit between
+	// them and the wait for a deadline.
+	generated bool
 
 	// optional marks a rule about something that a transport may lack altogether.
 	optional bool
@@ -60,8 +67,8 @@ func (r Rule) broken(err error) string {
 func Rules() []Rule {
 	return slices.Concat(
 		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
-		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(), stableRules(), lateRules(),
-		untrustedPeerRules(), tlsRules(), linkRules(), largeRules())
+		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(),
+		untrustedPeerRules(), tlsRules(), linkRules(), largeRules(), randomRules())
 }
 
 // patience is the time limit for a check. Only a hang, or a transport whose timeout for
@@ -73,7 +80,7 @@ const patience = time.Minute
 // error. So is a hang, with the stacks of the blocked goroutines. The error is also nil if the
 // rule does not apply or cannot be checked; [Survey] tells these cases apart.
 func (r Rule) Check(bind func() string, open rafttransport.Opener) error {
-	err := r.within(patience, bind, open)
+	err := r.within(r.limit(patience), bind, open)
 	if !violates(err) {
 		return nil
 	}
@@ -100,7 +107,7 @@ const (
 	errOwnCertificates uncheckedError = "the Opener replaces the kit's certificates: pass Config.TLS on unchanged"
 	errNoPlainText     uncheckedError = "the kit cannot find its data in the traffic: turn off compression and encryption for this run"
 	errNoTimeout       uncheckedError = "an unanswered request did not time out, so its response could not be late: shorten the transport's timeout for this run"
-	errLargeFailed     uncheckedError = "a request with an entry of up to 8 MiB failed: raise the transport's limit to 16 MiB or more"
+	errTooSlow         uncheckedError = "the generated steps did not end within the time limit: raise it, or use a machine that is less busy"
 	errNotDelivered    uncheckedError = "the request that the kit wanted to answer late never arrived: lengthen the transport's timeout for this run"
 )
 
@@ -109,6 +116,9 @@ func (l *lab) skip(why uncheckedError) { l.skipped.Store(&why) }
 
 // limit returns the time limit for this rule, given the usual one.
 func (r Rule) limit(usual time.Duration) time.Duration {
+	if r.generated {
+		return max(usual, patience*3/2)
+	}
 	if r.waits {
 		return max(usual, patience)
 	}
@@ -133,9 +143,6 @@ func (r Rule) within(patience time.Duration, bind func() string, open rafttransp
 	defer limit.Stop()
 	select {
 	case err := <-checked:
-		if first := l.mixedUp.Load(); first != nil && !errors.Is(err, errMixedUp) {
-			err = errors.Join(*first, err)
-		}
 		select {
 		case p := <-l.panicked:
 			err = errors.Join(p, err)
@@ -198,7 +205,7 @@ func Run(t *testing.T, open rafttransport.Opener) {
 
 // RuleLimitEnv sets the time limit for one rule, such as 10s; the default is 30s. On an
 // idle machine no rule takes more than a few seconds. Rules that wait for the transport's
-// own deadline always get at least a minute.
+// own deadline always get at least a minute, and the generated ones 90s.
 const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
 const usualLimit = 30 * time.Second

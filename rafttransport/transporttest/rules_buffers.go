@@ -12,10 +12,10 @@ import (
 // bufferRules cover memory ownership. In-process transports break them most easily.
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "request-not-kept", Description: "a received request does not change when the sender reuses its own", Source: promised, check: requestNotKept},
-		{Name: "request-not-lent", Description: "modifying a received request does not affect the sender's, which shares entries with its log", Source: promised, check: requestNotLent},
-		{Name: "answer-not-lent", Description: "modifying a received response does not affect the responder's copy", Source: promised, check: answerNotLent},
-		{Name: "snapshot-released", Description: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Source: promised, check: snapshotReleased},
+		{Name: "request-not-kept", Description: "a received request does not change when the sender reuses its own", Reason: "Raft reuses its request for the next call.", Source: promised, check: requestNotKept},
+		{Name: "request-not-lent", Description: "modifying a received request does not affect the sender's, which shares entries with its log", Reason: "A request's entries belong to the sender's log.", Source: promised, check: requestNotLent},
+		{Name: "answer-not-lent", Description: "modifying a received response does not affect the responder's copy", Reason: "The responder may use its response again.", Source: promised, check: answerNotLent},
+		{Name: "snapshot-released", Description: "the snapshot's reader is not used after InstallSnapshot returns, because Raft closes it", Reason: "A closed reader may fail or panic.", Source: promised, check: snapshotReleased},
 	}
 }
 

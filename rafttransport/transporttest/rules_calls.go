@@ -15,7 +15,7 @@ const promised = "rafttransport/transport.go:Transport"
 // fieldRules are two for each exchange, and some for what all have in common.
 func fieldRules() []Rule {
 	rules := []Rule{
-		{Name: "pre-vote", Description: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Source: promised, check: preVote},
+		{Name: "pre-vote", Description: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Reason: "Without pre-vote, a node that was cut off can depose a healthy leader.", Source: promised, check: preVote},
 	}
 	for i, e := range exchanges() {
 		kind := reflect.TypeOf(e.req).Elem().Name()
@@ -24,13 +24,13 @@ func fieldRules() []Rule {
 			answerSays = "every field of the response to " + kind + " arrives"
 		}
 		rules = append(rules,
-			Rule{Name: e.name, Description: "every field of " + kind + " that Raft reads arrives", Source: e.takes, optional: true, check: carries(i, false)},
-			Rule{Name: e.name + "-answer", Description: answerSays, Source: e.sends, optional: true, check: carries(i, true)})
+			Rule{Name: e.name, Description: "every field of " + kind + " that Raft reads arrives", Reason: "Raft cannot tell a missing field from a zero.", Source: e.takes, optional: true, check: carries(i, false)},
+			Rule{Name: e.name + "-answer", Description: answerSays, Reason: "The caller cannot tell a missing field from a zero.", Source: e.sends, optional: true, check: carries(i, true)})
 	}
 	return append(rules,
-		Rule{Name: "zero-fields", Description: "zero fields arrive as zero", Source: "raft.go:appendEntries", check: zeroFields(sameForRaft)},
-		Rule{Name: "unused-fields", Description: "the fields that Raft does not act on arrive too, such as AppendedAt and the headers of responses", Source: promised, check: unusedFields},
-		Rule{Name: "answer-reused", Description: "a response overwrites every field of the struct that receives it", Source: "replication.go:replicateTo", check: answerReused})
+		Rule{Name: "zero-fields", Description: "zero fields arrive as zero", Reason: "Zero is a valid index, and false a refusal.", Source: "raft.go:appendEntries", check: zeroFields(sameForRaft)},
+		Rule{Name: "unused-fields", Description: "the fields that Raft does not act on arrive too, such as AppendedAt and the headers of responses", Reason: "The program may use them, as metrics use AppendedAt.", Source: promised, check: unusedFields},
+		Rule{Name: "answer-reused", Description: "a response overwrites every field of the struct that receives it", Reason: "Raft reuses response structs, so a field that is skipped keeps an old value.", Source: "replication.go:replicateTo", check: answerReused})
 }
 
 func preVote(l *lab) error {
@@ -140,15 +140,14 @@ func answerReused(l *lab) error {
 
 func callRules() []Rule {
 	return []Rule{
-		{Name: "error", Description: "a remote error arrives as an error; for a pre-vote, with the same text", Source: "raft.go:preElectSelf", check: errorArrives},
-		{Name: "error-text", Description: "every remote error arrives with the same text", Source: promised, check: errorArrives},
-		{Name: "after-error", Description: "a request that follows a remote error gets its own response", Source: "replication.go:replicateTo", check: afterError},
-		{Name: "together", Description: "concurrent requests in both directions each get their own response", Source: "raft.go:startStopReplication", check: together},
-		{Name: "beside-slow", Description: "a slow request does not block other requests to the same node", Source: promised, check: besideSlow},
-		{Name: "respond", Description: "Respond does not block when the caller is gone, because Raft's main loop calls it", Source: "raft.go:processRPC", check: respondLate(false)},
-		{Name: "respond-closed", Description: "Respond does not block after Close", Source: promised, check: respondLate(true)},
-		{Name: "local-address", Description: "LocalAddr returns the advertised address unchanged, if one is set", Source: promised, check: localAddress},
-		{Name: "encode-peer", Description: "DecodePeer returns the address that another node passed to EncodePeer", Source: "raft.go:appendEntries", check: encodePeer},
+		{Name: "error", Description: "a remote error arrives as an error; for a pre-vote, with the same text", Reason: "Raft recognizes a peer without pre-vote by the text of its error.", Source: "raft.go:preElectSelf", check: errorArrives},
+		{Name: "error-text", Description: "every remote error arrives with the same text", Reason: "The text tells the operator why a peer refuses.", Source: promised, check: errorArrives},
+		{Name: "together", Description: "concurrent requests in both directions each get their own response", Reason: "Raft sends entries, heartbeats and votes from different goroutines.", Source: "raft.go:startStopReplication", check: together},
+		{Name: "beside-slow", Description: "a slow request does not block other requests to the same node", Reason: "A vote that waits behind a slow request delays an election.", Source: promised, check: besideSlow},
+		{Name: "respond", Description: "Respond does not block when the caller is gone, because Raft's main loop calls it", Reason: "A blocked main loop stops the node. Give RespChan room for one response.", Source: "raft.go:processRPC", check: respondLate(false)},
+		{Name: "respond-closed", Description: "Respond does not block after Close", Reason: "Raft may still be handling a request when the program closes the transport.", Source: promised, check: respondLate(true)},
+		{Name: "local-address", Description: "LocalAddr returns the advertised address unchanged, if one is set", Reason: "Peers dial that address.", Source: promised, check: localAddress},
+		{Name: "encode-peer", Description: "DecodePeer returns the address that another node passed to EncodePeer", Reason: "Followers learn the leader's address in this way.", Source: "raft.go:appendEntries", check: encodePeer},
 	}
 }
 
@@ -163,29 +162,6 @@ func errorArrives(l *lab) error {
 		_, preVote := e.req.(*raft.RequestPreVoteRequest)
 		if err := a.ask(b, filled(e.req), e.resp, nil); err == nil || !contains(err, says) && (preVote || !l.ofRaft) {
 			return fmt.Errorf("%s: got %v, want an error with %q", e.name, err, says)
-		}
-	}
-	return nil
-}
-
-// afterError answers each request with its own term, and every other one with an error.
-func afterError(l *lab) error {
-	a, b, err := l.pair(func(rpc raft.RPC) {
-		term := rpc.Command.(*raft.RequestVoteRequest).Term
-		var err error
-		if term%2 == 1 {
-			err = fmt.Errorf("odd %d", term)
-		}
-		rpc.Respond(&raft.RequestVoteResponse{Term: term}, err)
-	})
-	if err != nil {
-		return err
-	}
-	for term := uint64(1); term <= 10; term++ {
-		var resp raft.RequestVoteResponse
-		err := a.ask(b, &raft.RequestVoteRequest{Term: term}, &resp, nil)
-		if odd := term%2 == 1; odd && err == nil || !odd && (err != nil || resp.Term != term) {
-			return fmt.Errorf("request %d: got %+v, error %v", term, resp, err)
 		}
 	}
 	return nil

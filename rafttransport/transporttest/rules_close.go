@@ -13,7 +13,7 @@ import (
 const reopenRule = "reopen"
 
 func reopenRules() []Rule {
-	return []Rule{{Name: reopenRule, Description: "Close returns, and releases the address for the next Open", Source: promised, check: reopen}}
+	return []Rule{{Name: reopenRule, Description: "Close returns, and releases the address for the next Open", Reason: "A node calls Open several times while it starts.", Source: promised, check: reopen}}
 }
 
 // reopen closes two nodes that are connected, and opens one of them again.
@@ -43,13 +43,13 @@ func reopen(l *lab) error {
 // closeRules are advice: Raft closes a transport only after its own goroutines have ended.
 func closeRules() []Rule {
 	return []Rule{
-		{Name: "close-twice", Description: "Close can be called twice", Source: promised, check: closeTwice},
-		{Name: "after-close", Description: "requests after Close fail", Source: promised, check: afterClose},
-		{Name: "close-calls", Description: "Close aborts this node's pending requests", Source: promised, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
-		{Name: "close-callers", Description: "Close aborts other nodes' pending requests to this node", Source: promised, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
-		{Name: "close-pipeline", Description: "Close fails unanswered pipelined requests", Source: promised, optional: true, check: closePipeline},
-		{Name: "close-consumer", Description: "Close leaves the Consumer channel open; a Raft that still runs would spin on a closed one", Source: promised, check: closeConsumer},
-		{Name: "close-goroutines", Description: "Close leaves no goroutines running", Source: promised, check: closeGoroutines},
+		{Name: "close-twice", Description: "Close can be called twice", Reason: "Raft closes the transport when it shuts down, and so does the program.", Source: promised, check: closeTwice},
+		{Name: "after-close", Description: "requests after Close fail", Reason: "A node that has shut down must send nothing.", Source: promised, check: afterClose},
+		{Name: "close-calls", Description: "Close aborts this node's pending requests", Reason: "A node must shut down promptly.", Source: promised, check: closeEnds(func(a, b *node) (first, second *node) { return a, b })},
+		{Name: "close-callers", Description: "Close aborts other nodes' pending requests to this node", Reason: "Its peers would wait for their timeouts.", Source: promised, check: closeEnds(func(a, b *node) (first, second *node) { return b, a })},
+		{Name: "close-pipeline", Description: "Close fails unanswered pipelined requests", Reason: "A caller that waits for the future would never return.", Source: promised, optional: true, check: closePipeline},
+		{Name: "close-consumer", Description: "Close leaves the Consumer channel open; a Raft that still runs would spin on a closed one", Reason: "Raft does not check whether the channel is closed.", Source: promised, check: closeConsumer},
+		{Name: "close-goroutines", Description: "Close leaves no goroutines running", Reason: "A program may open and close many nodes.", Source: promised, check: closeGoroutines},
 	}
 }
 

@@ -11,10 +11,10 @@ import (
 func heartbeatRules() []Rule {
 	// Raft allows a transport to give heartbeats to Consumer, and has more elections then.
 	return []Rule{
-		{Name: "heartbeat", Description: "heartbeats go to the SetHeartbeatHandler handler, whether they name the leader in the header or in the legacy field", Source: promised, check: heartbeat},
-		{Name: "heartbeat-only", Description: "other AppendEntries requests do not go to the heartbeat handler, which runs outside Raft's main loop", Source: "raft.go:processHeartbeat", check: heartbeatOnly},
-		{Name: "heartbeat-passes-append", Description: "heartbeats get through while the node is busy with a request and others are queued", Source: promised, check: heartbeatPassesAppend},
-		{Name: "heartbeat-passes-snapshot", Description: "heartbeats get through while a snapshot transfer is stalled", Source: promised, check: heartbeatPassesSnapshot},
+		{Name: "heartbeat", Description: "heartbeats go to the SetHeartbeatHandler handler, whether they name the leader in the header or in the legacy field", Reason: "Otherwise a slow disk causes elections. A heartbeat is an AppendEntries with a term and a leader, but no entries, previous entry or commit index.", Source: promised, check: heartbeat},
+		{Name: "heartbeat-only", Description: "other AppendEntries requests do not go to the heartbeat handler, which runs outside Raft's main loop", Reason: "Other requests are unsafe outside the main loop.", Source: "raft.go:processHeartbeat", check: heartbeatOnly},
+		{Name: "heartbeat-passes-append", Description: "heartbeats get through while the node is busy with a request and others are queued", Reason: "Otherwise a slow disk causes elections.", Source: promised, check: heartbeatPassesAppend},
+		{Name: "heartbeat-passes-snapshot", Description: "heartbeats get through while a snapshot transfer is stalled", Reason: "Otherwise a large snapshot causes elections.", Source: promised, check: heartbeatPassesSnapshot},
 	}
 }
 

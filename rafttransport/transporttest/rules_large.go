@@ -1,99 +1,24 @@
 package transporttest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// largeRules are the last, since they take the longest.
+// largeRules come late, since they take long.
 func largeRules() []Rule {
 	const takes = "raft.go:installSnapshot"
 	return []Rule{
-		{Name: "large-batch", Description: "a request of 4,096 entries or 16 MiB, the most that a keyval node sends, arrives intact", Source: "replication.go:setNewLogs", check: largeBatch},
-		{Name: "large-entries-stable", Description: "large entries do not change when later requests arrive", Source: "log_cache.go:StoreLogs", check: largeEntriesStable},
-		{Name: "snapshot-refused", Description: "an early response aborts a snapshot transfer", Source: promised, check: snapshotRefused},
-		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Source: takes, check: snapshot(64<<20, plain)},
-		{Name: "large-entry", Description: "an entry of 50 MiB arrives intact, or its request fails", Source: "raft.go:appendEntries", waits: true, check: largeEntry},
-		{Name: "largest-entry", Description: "an entry of 50 MiB, the most that a keyval node sends, is accepted", Source: promised, waits: true, check: largestEntry},
+		{Name: "snapshot-refused", Description: "an early response aborts a snapshot transfer", Reason: "The rest would be sent for nothing.", Source: promised, check: snapshotRefused},
+		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Reason: "A follower that has fallen behind can catch up only with the snapshot.", Source: takes, check: snapshot(64<<20, plain)},
+		{Name: "large-entry", Description: "an entry of 50 MiB arrives intact, or its request fails", Reason: "Raft would store an entry that was cut.", Source: "raft.go:appendEntries", waits: true, check: largeEntry},
+		{Name: "largest-entry", Description: "an entry of 50 MiB, the most that a keyval node sends, is accepted", Reason: "A follower cannot catch up past an entry that does not reach it. A node sends entries that large only if max_value_bytes is raised.", Source: promised, waits: true, check: largestEntry},
 	}
-}
-
-// The limits of a keyval node's request with several entries.
-const (
-	maxRequestEntries = 4096
-	maxRequestBytes   = 16 << 20
-	entryOverhead     = 100 // what a node counts for an entry besides its data
-)
-
-// largeBatch reaches both limits in a call and in a pipeline. The other counts are primes, so a
-// transport that splits the request is left with a shorter piece.
-func largeBatch(l *lab) error {
-	a, b, err := l.pair(l.answerStamped)
-	if err != nil {
-		return err
-	}
-	for i, batch := range []struct {
-		count, bytes int
-		piped        bool
-	}{
-		{maxRequestEntries, maxRequestBytes, false},
-		{4093, 1 << 19, false},
-		{61, maxRequestBytes, true},
-		{maxRequestEntries, 1 << 19, true},
-	} {
-		size := batch.bytes/batch.count - entryOverhead
-		req := stampedEntries(uint64(i+2), 0)
-		req.Entries = nil
-		for data := range slices.Chunk(stamp(req.Term, 0, batch.count*size), size) {
-			req.Entries = append(req.Entries, &raft.Log{Index: req.PrevLogEntry + 1 + uint64(len(req.Entries)), Term: req.Term, Data: data})
-		}
-		err := l.twice(func() error {
-			if batch.piped {
-				return a.pipeStamped(b, []*raft.AppendEntriesRequest{req}, nil)
-			}
-			_, err := a.askStamped(b, req)
-			return err
-		})
-		if err != nil || l.lacks.Load() {
-			return err
-		}
-		got := last(b.requests()).(*raft.AppendEntriesRequest)
-		if !slices.EqualFunc(got.Entries, req.Entries, sameEntry) {
-			return fmt.Errorf("the %d received entries differ from the %d of %d bytes that were sent", len(got.Entries), batch.count, size)
-		}
-		b.forget()
-	}
-	return nil
-}
-
-// twice tries once more after a failure, because a large request may time out on a busy machine.
-func (l *lab) twice(try func() error) error {
-	began := time.Now()
-	err := try()
-	if err != nil && !errors.Is(err, errMixedUp) && time.Since(began) < l.patience/3 {
-		return try()
-	}
-	return err
-}
-
-// largeEntriesStable sends enough entries above each size to go around a ring of buffers that
-// only such entries use. The largest come first, so that no buffer is replaced by a larger one.
-func largeEntriesStable(l *lab) error {
-	var sizes []int
-	for _, some := range []struct{ count, kib int }{{2, 8 << 10}, {3, 4 << 10}, {12, 1 << 10}, {16, 256}, {32, 64}, {64, 8}} {
-		sizes = append(sizes, slices.Repeat([]int{some.kib<<10 + 1}, some.count)...)
-	}
-	err := l.twice(func() error { return l.entriesStable(sizes) })
-	if err != nil && !errors.Is(err, errMixedUp) { // the rule large-batch is about that
-		l.skip(errLargeFailed)
-		return nil
-	}
-	return err
 }
 
 // largestEntryMiB bounds the entries of a keyval node: a request body of 48 MiB, after 1 MiB of other
@@ -108,26 +33,34 @@ type entrySender struct {
 
 // entrySenders returns a sender for calls, and one for pipelines.
 func (l *lab) entrySenders() ([]entrySender, error) {
-	const term = 2
-	whole := stampedEntries(term, largestEntryMiB<<20)
-	var sent atomic.Pointer[raft.AppendEntriesRequest]
-	var intact atomic.Bool
-	a, b, err := l.pair(func(rpc raft.RPC) {
-		got := rpc.Command.(*raft.AppendEntriesRequest)
-		if want := sent.Load(); got.Term == want.Term { // otherwise it has timed out
-			intact.Store(slices.EqualFunc(got.Entries, want.Entries, sameEntry))
+	whole := new(step).stamp(1, largestEntryMiB<<20)
+	var intact atomic.Uint64 // the size of the last entry that was, in MiB
+	a, b, err := l.pair(nil)
+	if err != nil {
+		return nil, err
+	}
+	go func() { // it keeps no requests
+		defer l.recoverPanic()
+		for {
+			select {
+			case rpc := <-b.rpcs:
+				got := rpc.Command.(*raft.AppendEntriesRequest)
+				if len(got.Entries) == 1 && bytes.Equal(got.Entries[0].Data, whole[:got.PrevLogEntry<<20]) {
+					intact.Store(got.PrevLogEntry)
+				}
+				answer(rpc)
+			case <-l.over:
+				return
+			}
 		}
-		l.answerStamped(rpc)
-	})
+	}()
 	sender := func(how string, send func(*raft.AppendEntriesRequest) error) entrySender {
 		return entrySender{how, func(mib int) error {
-			defer b.forget()
-			req := stampedEntries(term+uint64(mib), 0)
-			req.Entries[0].Data = whole.Entries[0].Data[:mib<<20]
-			sent.Store(req)
-			intact.Store(false)
+			req := numbered(uint64(mib))
+			req.Entries[0].Data = whole[:mib<<20]
+			intact.Store(0)
 			err := send(req)
-			if err == nil && !intact.Load() && !l.lacks.Load() {
+			if err == nil && intact.Load() != uint64(mib) && !l.lacks.Load() {
 				return fmt.Errorf("%s: %w", how, errEntryDamaged)
 			}
 			return err
@@ -135,13 +68,23 @@ func (l *lab) entrySenders() ([]entrySender, error) {
 	}
 	return []entrySender{
 		sender("a call", func(req *raft.AppendEntriesRequest) error {
-			_, err := a.askStamped(b, req)
-			return err
+			return a.ask(b, req, new(raft.AppendEntriesResponse), nil)
 		}),
 		sender("a pipeline", func(req *raft.AppendEntriesRequest) error {
-			return a.pipeStamped(b, []*raft.AppendEntriesRequest{req}, nil)
+			return a.pipe(b, func(p raft.AppendPipeline) error {
+				futures := p.Consumer()
+				if _, err := p.AppendEntries(req, new(raft.AppendEntriesResponse)); err != nil {
+					return err
+				}
+				select {
+				case f := <-futures:
+					return f.Error()
+				case <-l.over:
+					return errHangs
+				}
+			})
 		}),
-	}, err
+	}, nil
 }
 
 var errEntryDamaged = errors.New("the request succeeded, but the entry did not arrive as it was sent")

@@ -14,10 +14,10 @@ import (
 // linkRules apply to transports that can be reached through a TCP proxy.
 func linkRules() []Rule {
 	return []Rule{
-		{Name: "thin-link", Description: "a request does not time out while it arrives at 1 Mbit/s, and heartbeats pass it", Source: promised, waits: true, optional: true, check: thinLink},
-		{Name: "snapshot-deadline", Description: "a large snapshot that the peer stops reading fails within a minute", Source: promised, waits: true, optional: true, check: snapshotDeadline},
-		{Name: "pipeline-far", Description: "a pipeline to a distant peer allows 8 requests in flight", Source: promised, waits: true, optional: true, check: pipelineFar},
-		{Name: "damaged-in-transit", Description: "a request, response or snapshot with a flipped bit is not delivered, and can be sent again", Source: promised, optional: true, check: damagedInTransit},
+		{Name: "thin-link", Description: "a request does not time out while it arrives at 1 Mbit/s, and heartbeats pass it", Reason: "Raft would repeat the same request forever.", Source: promised, waits: true, optional: true, check: thinLink},
+		{Name: "snapshot-deadline", Description: "a large snapshot that the peer stops reading fails within a minute", Reason: "Raft sends that follower nothing else in the meantime.", Source: promised, waits: true, optional: true, check: snapshotDeadline},
+		{Name: "pipeline-far", Description: "a pipeline to a distant peer allows 8 requests in flight", Reason: "With fewer, writes wait for round trips.", Source: promised, waits: true, optional: true, check: pipelineFar},
+		{Name: "damaged-in-transit", Description: "a request, response or snapshot with a flipped bit is not delivered, and can be sent again", Reason: "TCP's checksum misses some faults of network hardware. Raft has none, and would store the damaged entry. transport/checksum adds one to a connection.", Source: promised, optional: true, check: damagedInTransit},
 	}
 }
 

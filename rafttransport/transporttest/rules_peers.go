@@ -20,9 +20,9 @@ func contains(err error, text string) bool { return strings.Contains(err.Error()
 // address. Reaching another node is harmful: one disk could count as two.
 func identityRules() []Rule {
 	return []Rule{
-		{Name: "other-node", Description: "a request reaches only the node that it names, not another node at that address", Source: promised, check: otherNode},
-		{Name: "other-node-connected", Description: "a request reaches only the node that it names, even over an existing connection", Source: promised, check: otherNodeConnected},
-		{Name: "new-owner", Description: "another node can take over an address", Source: promised, check: newOwner},
+		{Name: "other-node", Description: "a request reaches only the node that it names, not another node at that address", Reason: "An address may now belong to another node, whose response would count as the wrong node's.", Source: promised, check: otherNode},
+		{Name: "other-node-connected", Description: "a request reaches only the node that it names, even over an existing connection", Reason: "Two ids may have the same address, and one disk would count as two.", Source: promised, check: otherNodeConnected},
+		{Name: "new-owner", Description: "another node can take over an address", Reason: "Machines reuse addresses, and the new owner must not respond for the old one.", Source: promised, check: newOwner},
 	}
 }
 
@@ -98,9 +98,9 @@ func newOwner(l *lab) error {
 func clusterRules() []Rule {
 	const connects = "rafttransport/transport.go:Config"
 	return []Rule{
-		{Name: "other-cluster", Description: "a node of another cluster is rejected, whichever side connects", Source: connects, check: otherCluster},
-		{Name: "other-cluster-logged", Description: "both sides log a rejection once, naming the other cluster, regardless of retries", Source: connects, check: otherClusterLogged},
-		{Name: "no-cluster", Description: "a node without a cluster ID can talk to any cluster", Source: connects, check: noCluster},
+		{Name: "other-cluster", Description: "a node of another cluster is rejected, whichever side connects", Reason: "Entries of another cluster would corrupt the log. A node checks this too, but only if the transport keeps every field.", Source: connects, check: otherCluster},
+		{Name: "other-cluster-logged", Description: "both sides log a rejection once, naming the other cluster, regardless of retries", Reason: "Raft retries forever, which would flood the log.", Source: connects, check: otherClusterLogged},
+		{Name: "no-cluster", Description: "a node without a cluster ID can talk to any cluster", Reason: "An empty Config.ClusterID disables the check.", Source: connects, check: noCluster},
 	}
 }
 
@@ -157,15 +157,13 @@ func noCluster(l *lab) error {
 	return errors.Join(wantEcho(home, fresh, 1), wantEcho(fresh, home, 2))
 }
 
-// peerRules cover nodes that stop and restart. A request to a stopped node may fail only at
+// peerRules cover nodes that do not respond. A request to a stopped node may fail only at
 // the transport's deadline.
 func peerRules() []Rule {
 	const sends = "replication.go:replicateTo"
 	return []Rule{
-		{Name: "nobody", Description: "a request to an address with no listener fails", Source: sends, waits: true, check: nobody},
-		{Name: "restart", Description: "a node is reachable after it restarts at the same address", Source: sends, waits: true, check: comesBack(func(*rafttransport.Config) {})},
-		{Name: "moved", Description: "a node is reachable after it restarts at a new address", Source: sends, waits: true, check: comesBack(func(c *rafttransport.Config) { c.Bind = "" })},
-		{Name: "deadline", Description: "an unanswered request of any kind fails within a minute", Source: "state.go:waitShutdown", waits: true, check: deadline},
+		{Name: "nobody", Description: "a request to an address with no listener fails", Reason: "Raft repeats only a request that has failed.", Source: sends, waits: true, check: nobody},
+		{Name: "deadline", Description: "an unanswered request of any kind fails within a minute", Reason: "Raft has no timeouts of its own, and waits for its requests when it shuts down.", Source: "state.go:waitShutdown", waits: true, check: deadline},
 	}
 }
 
@@ -187,37 +185,6 @@ func nobody(l *lab) error {
 		return err
 	}
 	return wantFailures(a, b)
-}
-
-// again uses n, stops it and starts it with another configuration. It is asked for
-// something while it is down too, as Raft goes on to do.
-func (l *lab) again(from, n *node, change func(*rafttransport.Config)) (*node, error) {
-	if err := errors.Join(l.reaches(from, n), n.stop()); err != nil {
-		return nil, err
-	}
-	if err := wantEcho(from, n, 1); err == nil {
-		return nil, errors.New("got a response from a stopped node")
-	}
-	config := n.config
-	change(&config)
-	return l.start(config, echoTerm)
-}
-
-// comesBack restarts a node again and again.
-func comesBack(change func(*rafttransport.Config)) func(*lab) error {
-	return func(l *lab) error {
-		a, b, err := l.pair(echoTerm)
-		for range 3 {
-			if err != nil {
-				return err
-			}
-			b, err = l.again(a, b, change)
-		}
-		if err != nil {
-			return err
-		}
-		return l.reaches(a, b)
-	}
 }
 
 func deadline(l *lab) error {
@@ -248,9 +215,9 @@ func wantFailures(a, b *node) error {
 // addresses are HOST:PORT or a Unix socket path.
 func untrustedPeerRules() []Rule {
 	return []Rule{
-		{Name: "strangers", Description: "a client that does not speak the protocol is disconnected without affecting other nodes", Source: promised, optional: true, check: untrustedPeers},
-		{Name: "stranger-silent", Description: "a client that sends nothing is disconnected within a minute without affecting other nodes", Source: promised, waits: true, optional: true, check: silentPeer},
-		{Name: "listener-silent", Description: "a request to a listener that never responds fails within a minute", Source: "state.go:waitShutdown", waits: true, optional: true, check: listenerSilent},
+		{Name: "strangers", Description: "a client that does not speak the protocol is disconnected without affecting other nodes", Reason: "Port scanners must not disturb the cluster.", Source: promised, optional: true, check: untrustedPeers},
+		{Name: "stranger-silent", Description: "a client that sends nothing is disconnected within a minute without affecting other nodes", Reason: "Idle connections would use up the file descriptors.", Source: promised, waits: true, optional: true, check: silentPeer},
+		{Name: "listener-silent", Description: "a request to a listener that never responds fails within a minute", Reason: "The kernel of a frozen process still accepts connections, and Raft has no timeouts of its own.", Source: "state.go:waitShutdown", waits: true, optional: true, check: listenerSilent},
 	}
 }
 

@@ -11,20 +11,18 @@ import (
 
 // pipelineRules do not apply to a transport that reports that it has no pipelines.
 func pipelineRules() []Rule {
-	const decodes, sends = "replication.go:pipelineDecode", "replication.go:pipelineSend"
+	const decodes = "replication.go:pipelineDecode"
 	return []Rule{
-		{Name: "pipeline", Description: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Source: promised, check: pipelineOpens},
-		{Name: "pipeline-fields", Description: "a pipelined request and its response arrive with every field that Raft reads", Source: sends, optional: true, check: pipelineFields(sameForRaft)},
-		{Name: "pipeline-unused-fields", Description: "the fields that Raft does not act on arrive through a pipeline too", Source: promised, optional: true, check: pipelineFields(same)},
-		{Name: "pipeline-order", Description: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Source: promised, optional: true, check: pipelineOrder},
-		{Name: "pipeline-answers", Description: "each pipelined response comes back once, with its request", Source: decodes, optional: true, check: pipelineAnswers(0)},
-		{Name: "pipeline-error", Description: "a pipelined request's future returns a remote error, and an error if the peer stops", Source: promised, optional: true, check: pipelineError},
-		{Name: "pipeline-bounded", Description: "a pipeline blocks the sender before 4096 requests are unanswered", Source: promised, optional: true, check: pipelineBounded},
-		{Name: "pipeline-deserted", Description: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Source: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
-		{Name: "pipeline-unread", Description: "a sender never blocks because a pipeline's responses are not being read", Source: promised, optional: true, check: pipelineDeserted(manyRequests)},
-		{Name: "pipeline-close", Description: "closing a pipeline unblocks its sender", Source: promised, optional: true, check: pipelineClose},
-		{Name: "pipeline-peer-gone", Description: "a pipeline to a node that stops fails, and reports no success", Source: decodes, optional: true, check: pipelinePeerGone},
-		{Name: "pipeline-deadline", Description: "a pipeline whose requests are not answered fails within a minute, and reports no success", Source: decodes, waits: true, optional: true, check: pipelineDeadline},
+		{Name: "pipeline", Description: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Reason: "Raft compares the error with ==. Without a pipeline it waits for each response, which is slower over long distances.", Source: promised, check: pipelineOpens},
+		{Name: "pipeline-order", Description: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Reason: "A follower rejects entries that arrive early, and the pipeline ends.", Source: promised, optional: true, check: pipelineOrder},
+		{Name: "pipeline-answers", Description: "each pipelined response comes back once, with its request", Reason: "The leader counts the entries of a future's request as stored.", Source: decodes, optional: true, check: pipelineAnswers},
+		{Name: "pipeline-error", Description: "a pipelined request's future returns a remote error, and an error if the peer stops", Reason: "A caller that waits for the future must learn that it has failed.", Source: promised, optional: true, check: pipelineError},
+		{Name: "pipeline-bounded", Description: "a pipeline blocks the sender before 4096 requests are unanswered", Reason: "The leader would keep a slow follower's whole backlog in memory.", Source: promised, optional: true, check: pipelineBounded},
+		{Name: "pipeline-deserted", Description: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Reason: "Raft stops reading at the first rejection while it still sends, and would deadlock.", Source: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
+		{Name: "pipeline-unread", Description: "a sender never blocks because a pipeline's responses are not being read", Reason: "Raft sets no limit on how many more requests it sends.", Source: promised, optional: true, check: pipelineDeserted(manyRequests)},
+		{Name: "pipeline-close", Description: "closing a pipeline unblocks its sender", Reason: "A blocked sender would keep a node from shutting down.", Source: promised, optional: true, check: pipelineClose},
+		{Name: "pipeline-peer-gone", Description: "a pipeline to a node that stops fails, and reports no success", Reason: "Raft reads only a future's response, not its error.", Source: decodes, optional: true, check: pipelinePeerGone},
+		{Name: "pipeline-deadline", Description: "a pipeline whose requests are not answered fails within a minute, and reports no success", Reason: "Raft has no timeouts of its own, and would never replace the pipeline.", Source: decodes, waits: true, optional: true, check: pipelineDeadline},
 	}
 }
 
@@ -96,27 +94,6 @@ func pipelineOpens(l *lab) error {
 	return errors.Join(pipelineOne(p), p.Close())
 }
 
-func pipelineFields(same func(what string, got, want any) error) func(*lab) error {
-	return func(l *lab) error {
-		a, b, err := l.pair(answer)
-		if err != nil {
-			return err
-		}
-		return a.pipe(b, func(p raft.AppendPipeline) error {
-			req, responses := filled(new(raft.AppendEntriesRequest)), p.Consumer()
-			if _, err := p.AppendEntries(req, new(raft.AppendEntriesResponse)); err != nil {
-				return err
-			}
-			select {
-			case f := <-responses:
-				return errors.Join(f.Error(), same("request", last(b.requests()), req), same("response", f.Response(), fullAnswer(req)))
-			case <-l.over: // the check has timed out
-				return nil
-			}
-		})
-	}
-}
-
 // numbered is a request that says which it is, and is no heartbeat.
 func numbered(i uint64) *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{Term: 1, PrevLogEntry: i, PrevLogTerm: 1, Entries: []*raft.Log{{Index: i + 1, Term: 1, Data: []byte("data")}}}
@@ -182,30 +159,23 @@ func pipelineOrder(l *lab) error {
 	return nil
 }
 
-// pipelineAnswers pauses before it reads each of the first responses.
-func pipelineAnswers(pause time.Duration) func(*lab) error {
-	const paused = 5
-	return func(l *lab) error {
-		a, b, err := l.pair(answerNumber)
-		if err != nil {
+func pipelineAnswers(l *lab) error {
+	a, b, err := l.pair(answerNumber)
+	if err != nil {
+		return err
+	}
+	seen := make(map[uint64]bool)
+	return pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
+		if err := f.Error(); err != nil {
 			return err
 		}
-		seen := make(map[uint64]bool)
-		return pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
-			if err := f.Error(); err != nil {
-				return err
-			}
-			if i <= paused {
-				time.Sleep(pause)
-			}
-			req, resp := f.Request().PrevLogEntry, f.Response().LastLog
-			if req != resp || seen[req] {
-				return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
-			}
-			seen[req] = true
-			return nil
-		})
-	}
+		req, resp := f.Request().PrevLogEntry, f.Response().LastLog
+		if req != resp || seen[req] {
+			return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
+		}
+		seen[req] = true
+		return nil
+	})
 }
 
 func pipelineError(l *lab) error {

@@ -17,15 +17,14 @@ import (
 func snapshotRules() []Rule {
 	const takes, sends = "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"
 	return []Rule{
-		{Name: "snapshot-empty", Description: "a snapshot may be empty", Source: takes, check: snapshot(0, plain)},
-		{Name: "snapshot-byte", Description: "a snapshot may be a single byte", Source: takes, check: snapshot(1, plain)},
-		{Name: "snapshot-short-reads", Description: "a snapshot arrives intact when its reader returns short reads", Source: sends, check: snapshot(500, iotest.OneByteReader)},
-		{Name: "snapshot-eof-with-data", Description: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Source: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
-		{Name: "snapshot-size", Description: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Source: promised, check: snapshotSize},
-		{Name: "snapshot-streamed", Description: "snapshots are streamed, because they may be larger than memory", Source: "transport.go:Transport", check: snapshotStreamed},
-		{Name: "snapshot-closed", Description: "Close unblocks the receiver of a stalled snapshot", Source: promised, check: snapshotClosed},
-		{Name: "snapshot-ends-early", Description: "a snapshot whose reader ends before Size does not arrive as a complete one", Source: takes, waits: true, check: snapshotEndsEarly},
-		{Name: "snapshot-fails", Description: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Source: promised, waits: true, check: snapshotFails},
+		{Name: "snapshot-empty", Description: "a snapshot may be empty", Reason: "A state machine without data may write nothing.", Source: takes, check: snapshot(0, plain)},
+		{Name: "snapshot-short-reads", Description: "a snapshot arrives intact when its reader returns short reads", Reason: "The snapshot store supplies the reader, and io.Reader allows this.", Source: sends, check: snapshot(500, iotest.OneByteReader)},
+		{Name: "snapshot-eof-with-data", Description: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Reason: "The snapshot store supplies the reader, and io.Reader allows this.", Source: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
+		{Name: "snapshot-size", Description: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Reason: "Raft reads until io.EOF, and refuses a snapshot of another size.", Source: promised, check: snapshotSize},
+		{Name: "snapshot-streamed", Description: "snapshots are streamed, because they may be larger than memory", Reason: "A node would run out of memory whenever a follower falls behind.", Source: "transport.go:Transport", check: snapshotStreamed},
+		{Name: "snapshot-closed", Description: "Close unblocks the receiver of a stalled snapshot", Reason: "Raft's main loop reads the snapshot, and a node must shut down promptly.", Source: promised, check: snapshotClosed},
+		{Name: "snapshot-ends-early", Description: "a snapshot whose reader ends before Size does not arrive as a complete one", Reason: "Half a snapshot must never be installed as a whole one.", Source: takes, waits: true, check: snapshotEndsEarly},
+		{Name: "snapshot-fails", Description: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Reason: "The text tells the operator that the leader's disk has failed.", Source: promised, waits: true, check: snapshotFails},
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -25,7 +26,7 @@ import (
 func wrongTransports(t *testing.T) map[string]wrong {
 	t.Helper()
 	all := make(map[string]wrong)
-	for _, some := range []map[string]wrong{wrongCalls, wrongStreams, wrongMemory, wrongCloses, wrongWatchers, wrongLater} {
+	for _, some := range []map[string]wrong{wrongCalls, wrongStreams, wrongMemory, wrongCloses, wrongWatchers} {
 		for rule := range some {
 			if all[rule] != nil {
 				t.Errorf("%s has two wrong transports", rule)
@@ -42,10 +43,13 @@ func names() func() string {
 	return func() string { return "node" + strconv.FormatInt(n.Add(1), 10) }
 }
 
-// firstBroken returns the first rule that the transport breaks.
-func firstBroken(open rafttransport.Opener) (string, error) {
+// fixedRules leave out the generated rules, which have long tests.
+func fixedRules() []Rule { return slices.DeleteFunc(Rules(), func(r Rule) bool { return r.generated }) }
+
+// firstBroken returns the first of rules that the transport breaks.
+func firstBroken(rules []Rule, open rafttransport.Opener) (string, error) {
 	bind := names()
-	for _, r := range Rules() {
+	for _, r := range rules {
 		if err := r.Check(bind, open); err != nil {
 			return r.Name, err
 		}
@@ -57,7 +61,7 @@ func firstBroken(open rafttransport.Opener) (string, error) {
 // bubble, waiting takes no time.
 func TestEachRuleCatchesItsWrongTransport(t *testing.T) {
 	all := wrongTransports(t)
-	for _, r := range Rules() {
+	for _, r := range fixedRules() {
 		if wrongListeners[r.Name] != nil || wrongTLS[r.Name] != nil || brokenOnLinks[r.Name] != "" {
 			continue
 		}
@@ -69,7 +73,7 @@ func TestEachRuleCatchesItsWrongTransport(t *testing.T) {
 				t.Fatal("there is no wrong transport for this rule")
 			}
 			synctest.Test(t, func(t *testing.T) {
-				if got, err := firstBroken(spoiled(new(memtransport.Network))); got != r.Name {
+				if got, err := firstBroken(fixedRules(), spoiled(new(memtransport.Network))); got != r.Name {
 					t.Errorf("the wrong transport breaks %s first (%v)", got, err)
 				}
 				time.Sleep(2 * forever)
@@ -127,7 +131,7 @@ func TestEachRuleAboutLinksCatchesRaftsTransport(t *testing.T) {
 
 func TestCorrectTransportPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if got, err := firstBroken(new(memtransport.Network).Open); got != "none" {
+		if got, err := firstBroken(fixedRules(), new(memtransport.Network).Open); got != "none" {
 			t.Errorf("an honest transport breaks %s: %v", got, err)
 		}
 	})
@@ -169,7 +173,7 @@ func TestRuleSourcesExist(t *testing.T) {
 	}
 	names := make(map[string]bool)
 	for _, r := range Rules() {
-		if names[r.Name] || r.Description == "" {
+		if names[r.Name] || r.Description == "" || r.Reason == "" {
 			t.Errorf("%s: the name is not unique, or it says nothing", r.Name)
 		}
 		names[r.Name] = true
@@ -201,4 +205,13 @@ func declares(t *testing.T, path, name string) bool {
 		return true
 	})
 	return found
+}
+
+// The kit cannot see the listener of a transport that takes HOST:PORT, but does not use TCP.
+func TestAddressWithoutTCPIsUnchecked(t *testing.T) {
+	for _, r := range untrustedPeerRules() {
+		if err := r.within(patience, new(ports).next, new(memtransport.Network).Open); !isUnchecked(err) {
+			t.Errorf("%s: got %v, want it not checked", r.Name, err)
+		}
+	}
 }

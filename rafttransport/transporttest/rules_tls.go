@@ -20,10 +20,10 @@ import (
 // tlsRules do not apply to a transport whose Open rejects Config.TLS.
 func tlsRules() []Rule {
 	rules := []Rule{
-		{Name: "tls", Description: "Open rejects Config.TLS, or a node with TLS exchanges no requests with one without", check: withTLS(tlsNoPlainText)},
-		{Name: "tls-encrypts", Description: "with Config.TLS, no entry or snapshot can be read on the network", check: withTLS(tlsEncrypts)},
-		{Name: "tls-client", Description: "with Config.TLS, a node rejects a caller with an untrusted certificate or none", check: withTLS(tlsVerifiesClient)},
-		{Name: "tls-server", Description: "with Config.TLS, a node sends nothing to a peer with an untrusted certificate", check: withTLS(tlsVerifiesServer)},
+		{Name: "tls", Description: "Open rejects Config.TLS, or a node with TLS exchanges no requests with one without", Reason: "Traffic must never be unencrypted by surprise. A node checks this too.", check: withTLS(tlsNoPlainText)},
+		{Name: "tls-encrypts", Description: "with Config.TLS, no entry or snapshot can be read on the network", Reason: "Entries and snapshots hold the users' data.", check: withTLS(tlsEncrypts)},
+		{Name: "tls-client", Description: "with Config.TLS, a node rejects a caller with an untrusted certificate or none", Reason: "Any client could otherwise write to the log.", check: withTLS(tlsVerifiesClient)},
+		{Name: "tls-server", Description: "with Config.TLS, a node sends nothing to a peer with an untrusted certificate", Reason: "Any server at a peer's address could otherwise read the data.", check: withTLS(tlsVerifiesServer)},
 	}
 	for i := range rules {
 		// Rejecting Config.TLS is a way to keep the first rule.

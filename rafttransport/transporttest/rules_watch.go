@@ -15,9 +15,9 @@ import (
 func watchRules() []Rule {
 	const watcher = "rafttransport/transport.go:PeerWatcher"
 	return []Rule{
-		{Name: "peer-lost", Description: "a peer is reported as lost when it closes, and not while it has a connection", Source: watcher, optional: true, check: watching(peerLost)},
-		{Name: "probe", Description: "a probe succeeds without Raft's help, also right after the peer has restarted", Source: watcher, optional: true, check: watching(probeSucceeds)},
-		{Name: "probe-fails", Description: "a probe fails if the peer has closed, even if another node or a proxy accepts the connection", Source: watcher, optional: true, check: watching(probeFails)},
+		{Name: "peer-lost", Description: "a peer is reported as lost when it closes, and not while it has a connection", Reason: "A missed report delays a failover, and a wrong one can cause an election.", Source: watcher, optional: true, check: watching(peerLost)},
+		{Name: "probe", Description: "a probe succeeds without Raft's help, also right after the peer has restarted", Reason: "A failed probe can cause an election, and the peer's Raft may only be busy.", Source: watcher, optional: true, check: watching(probeSucceeds)},
+		{Name: "probe-fails", Description: "a probe fails if the peer has closed, even if another node or a proxy accepts the connection", Reason: "A leader that has died would be replaced only after the heartbeat timeout.", Source: watcher, optional: true, check: watching(probeFails)},
 	}
 }
 

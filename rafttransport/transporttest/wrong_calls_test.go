@@ -3,7 +3,6 @@ package transporttest
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -61,14 +60,6 @@ var wrongCalls = map[string]wrong{
 		}
 		return err
 	}),
-	"after-error": twist(func(t *twisted) {
-		var failed notes[raft.ServerID, error]
-		t.send = func(c call) error {
-			stale, err := failed.get(c.id), c.send()
-			failed.set(c.id, err)
-			return cmp.Or(stale, err)
-		}
-	}),
 	"together": twist(func(t *twisted) { // gives a caller the term of a more recent one
 		var newest atomic.Pointer[raft.RequestVoteRequest]
 		t.send = func(c call) error {
@@ -110,16 +101,15 @@ var wrongCalls = map[string]wrong{
 			return err
 		}
 	}),
-	"new-owner": twist(func(t *twisted) {
-		var owners notes[raft.ServerAddress, raft.ServerID]
+	"new-owner": twist(func(t *twisted) { // checks the id only once for each address
+		var checked notes[[2]string, bool]
 		t.send = func(c call) error {
-			if owner := owners.get(c.addr); owner != "" && owner != c.id {
-				return errWrong
+			peer := [2]string{string(c.id), string(c.addr)}
+			if checked.get(peer) {
+				c.id = ""
 			}
 			err := c.send()
-			if err == nil {
-				owners.set(c.addr, c.id)
-			}
+			checked.set(peer, checked.get(peer) || err == nil)
 			return err
 		}
 	}),
@@ -132,30 +122,6 @@ var wrongCalls = map[string]wrong{
 			return err
 		}
 		return nil
-	}),
-	"restart": twist(func(t *twisted) {
-		var down notes[raft.ServerAddress, error]
-		t.send = func(c call) error {
-			if err := down.get(c.addr); err != nil {
-				return err
-			}
-			err := c.send()
-			if err != nil && contains(err, "no listener at that address") {
-				down.set(c.addr, fmt.Errorf("%s is down", c.addr))
-			}
-			return err
-		}
-	}),
-	"moved": twist(func(t *twisted) {
-		var addrs notes[raft.ServerID, raft.ServerAddress]
-		t.send = func(c call) error {
-			c.addr = cmp.Or(addrs.get(c.id), c.addr)
-			err := c.send()
-			if err == nil {
-				addrs.set(c.id, c.addr)
-			}
-			return err
-		}
 	}),
 	"deadline": sends(func(_ *twisted, c call) error {
 		err := c.send()

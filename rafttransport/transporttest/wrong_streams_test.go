@@ -1,7 +1,6 @@
 package transporttest
 
 import (
-	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -44,14 +43,6 @@ var wrongStreams = map[string]wrong{
 	}),
 
 	"pipeline": pipes(func(*queue) error { return fmt.Errorf("no pipeline: %w", raft.ErrPipelineReplicationNotSupported) }),
-	"pipeline-fields": pipes(func(q *queue) error {
-		q.change = func(f *queued) { f.sent.LeaderCommitIndex = 0 }
-		return nil
-	}),
-	"pipeline-unused-fields": pipes(func(q *queue) error {
-		q.judge = func(f *queued) { f.resp.RPCHeader = raft.RPCHeader{} }
-		return nil
-	}),
 	"pipeline-order": pipes(func(q *queue) error {
 		q.early = func(f *queued) time.Duration { return time.Duration(f.req.PrevLogEntry%2) * time.Millisecond }
 		return nil
@@ -105,14 +96,6 @@ var wrongStreams = map[string]wrong{
 		if size == 0 {
 			return errors.New("there is nothing to send")
 		}
-		return c.send()
-	}),
-	"snapshot-byte": installs(func(c call, size int64) error { // peeks at the first byte
-		data := bufio.NewReader(c.data)
-		if _, err := data.Peek(2); err != nil && size > 0 {
-			return err
-		}
-		c.data = data
 		return c.send()
 	}),
 	"snapshot-short-reads": installs(func(c call, size int64) error { // mistakes a short read for the end
@@ -199,14 +182,11 @@ var wrongStreams = map[string]wrong{
 		return c.send()
 	}),
 
-	"large-batch": sends(func(_ *twisted, c call) error {
-		size := 0
-		if req, ok := c.req.(*raft.AppendEntriesRequest); ok {
-			for _, l := range req.Entries {
-				size += len(l.Data)
-			}
-		}
-		if size > 4<<20 {
+	"large-entry": loses(func(r *raft.AppendEntriesRequest) {
+		r.Entries = changed(r.Entries, func(l *raft.Log) { l.Data = l.Data[:len(l.Data)%(32<<20)] })
+	}),
+	"largest-entry": sends(func(_ *twisted, c call) error {
+		if req, ok := c.req.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 0 && len(req.Entries[0].Data) >= 16<<20 {
 			return errors.New("the message is too large")
 		}
 		return c.send()

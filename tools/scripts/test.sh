@@ -23,7 +23,7 @@ shift 3
 # These packages run without the race detector, which would take seven times as long. Their tests
 # drive other processes, compute on one goroutine, or spend their time in third-party engines and
 # simulated power cuts. The tests of core/fsm that use goroutines run with it as well.
-raceless='^\./(apps/keyval(|-sqlite|/internal/(web/demo/scenes|cli/(interchange|offline|manual/reference))|/robustness/(external/.*|sim|walkthrough))|core/fsm|logstore/logstoretest|storage(|/sqlitestore|/internal/boltfile))$'
+raceless='^\./(apps/keyval(|-sqlite|/internal/(web/demo/scenes|cli/(interchange|offline|manual/reference))|/robustness/(external/.*|sim|walkthrough))|core/fsm|logstore/logstoretest|rafttransport/certify|storage(|/sqlitestore|/internal/boltfile))$'
 concurrent='^(TestReadersDuringWrites|TestListingsWhileKeysAreDeleted)$'
 
 tmp=$(mktemp -d) || exit

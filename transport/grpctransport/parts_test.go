@@ -45,7 +45,7 @@ func TestRulesWithReports(t *testing.T) {
 		return acquainted{n.(*network)}, nil
 	}
 	for _, r := range transporttest.Rules() {
-		if r.Name == "snapshot-deadline" || !strings.Contains(r.Name, "snapshot") && r.Name != "large-batch" {
+		if r.Name == "snapshot-deadline" || !strings.Contains(r.Name, "snapshot") && r.Name != "random" {
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {

@@ -58,6 +58,9 @@ func TestRulesOverTCP(t *testing.T) {
 func TestRulesInMemory(t *testing.T) {
 	for _, r := range transporttest.Rules() {
 		t.Run(r.Name, func(t *testing.T) {
+			if r.Name == "random" || r.Name == "random-strict" {
+				t.Skip("it takes long, and TestRulesOverTCP runs it with -tags long")
+			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var nodes atomic.Int64

@@ -72,8 +72,8 @@ func FreeAddr(t *testing.T) string {
 // waits while others run.
 func CheckRule(t *testing.T, name string, open rafttransport.Opener, check func(bind func() string, open rafttransport.Opener) error) error {
 	t.Helper()
-	if !long && (strings.HasSuffix(name, "-entry") || name == "large-entries-stable") {
-		t.Skip("entries of many megabytes take long: run with -tags long")
+	if !long && (strings.HasSuffix(name, "-entry") || strings.HasPrefix(name, "random")) {
+		t.Skip("the rule sends many megabytes: run with -tags long")
 	}
 	checked := make(chan error, 1)
 	run := func() { checked <- check(func() string { return FreeAddr(t) }, open) }
