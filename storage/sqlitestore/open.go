@@ -56,7 +56,7 @@ func Open(dir string, o logstore.Options) (logstore.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{readOnly: o.ReadOnly, release: lock.Close}
+	s := &Store{dir: dir, readOnly: o.ReadOnly, release: lock.Close}
 	if o.ReadOnly {
 		err = s.openForReading(dir)
 	} else {

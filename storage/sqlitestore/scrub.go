@@ -3,6 +3,7 @@ package sqlitestore
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -25,7 +26,11 @@ func (s *Store) Scrub() error {
 	if _, err := s.db.Exec("PRAGMA temp_store = MEMORY; VACUUM"); err != nil {
 		return fmt.Errorf("rebuild %s: %w", fileName, err)
 	}
-	return s.emptyWAL()
+	if err := s.emptyWAL(); err != nil {
+		return err
+	}
+	// SQLite does not sync the truncation, so a power loss could bring the deleted entries back.
+	return syncFiles(s.dir, filepath.Join(s.dir, fileName+"-wal"))
 }
 
 // emptyWAL checkpoints and truncates the write-ahead log. It does not wait for readers.

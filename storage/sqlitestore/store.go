@@ -35,6 +35,7 @@ var (
 
 // Store is a log store in an SQLite database. Its log is contiguous.
 type Store struct {
+	dir      string
 	readOnly bool
 	release  func() error           // releases the directory
 	files    map[string]fs.FileInfo // by path; see CheckFiles
