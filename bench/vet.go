@@ -8,11 +8,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/forkbikash/keyval/apps/keyval/app"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
+	"github.com/forkbikash/keyval/storage/storecheck"
 )
 
 // supported returns plugs with their defaults and the stores of -bench.store, but without those that do
@@ -27,7 +26,13 @@ func supported(b *testing.B, plugs app.Plugs) app.Plugs {
 	}
 	for _, name := range slices.Sorted(maps.Keys(plugs.LogStores)) {
 		// Any other error is reported when the store is measured.
-		err := withStore(plugs.LogStores[name], b.TempDir(), func(logstore.Store) error { return nil })
+		err := recovered(func() error {
+			s, err := plugs.LogStores[name](b.TempDir(), logstore.Options{})
+			if err != nil {
+				return err
+			}
+			return s.Close()
+		})
 		if errors.Is(err, errors.ErrUnsupported) {
 			_, _ = fmt.Fprintf(os.Stderr, "Continuing without the log store %s: %v\n", name, err)
 			delete(plugs.LogStores, name)
@@ -40,17 +45,6 @@ func supported(b *testing.B, plugs app.Plugs) app.Plugs {
 		plugs.LogStores = only(app.Builtin().LogStores, "bolt")
 	}
 	return plugs
-}
-
-// withStore opens a store without wrappers, calls use, and closes the store.
-func withStore(open logstore.Opener, dir string, use func(logstore.Store) error) error {
-	return recovered(func() error {
-		s, err := open(dir, logstore.Options{})
-		if err != nil {
-			return err
-		}
-		return errors.Join(use(s), s.Close())
-	})
 }
 
 // A verdict says whether the speed of a log store means anything.
@@ -66,6 +60,8 @@ func (v verdict) unsafe() bool { return v.volatile || v.probe.Outcome == syncpro
 // doubt returns why the store must not be recommended, in words that follow its name, or "".
 func (v verdict) doubt() string {
 	switch {
+	case errors.Is(v.err, storecheck.ErrFails):
+		return v.err.Error()
 	case v.err != nil:
 		return "failed: " + v.err.Error()
 	case v.volatile:
@@ -83,56 +79,15 @@ type verdicts map[string]verdict
 func (vs verdicts) of(tb testing.TB, plugs app.Plugs, store string) verdict {
 	tb.Helper()
 	if _, ok := vs[store]; !ok {
-		vs[store] = vet(tb, store, plugs.LogStores[store])
+		vs[store] = vet(tb, plugs.LogStores[store])
 	}
 	return vs[store]
 }
 
 // vet tests what a store could skip or get wrong, and still be fast: keeping its log, syncing it and
-// truncating it.
-func vet(tb testing.TB, name string, open logstore.Opener) (v verdict) {
+// truncating it. keyval bench does the same.
+func vet(tb testing.TB, open logstore.Opener) verdict {
 	tb.Helper()
-	v.err = recovered(func() (err error) {
-		if v.volatile, err = isVolatile(open, tb.TempDir()); err != nil {
-			return err
-		}
-		if v.probe, err = syncprobe.Run(tb.TempDir(), open, logstore.Options{}); err != nil {
-			return err
-		}
-		plugs := withDefaults(app.Plugs{LogStores: map[string]logstore.Opener{name: open}})
-		one := setup{store: name, transport: "tcp", nodes: 1, value: 4 << 10, network: local}
-		if _, err := (workload{one, 1000, 200 * ms}).run(tb.TempDir(), plugs, v.volatile); err != nil {
-			return err
-		}
-		return withStore(open, tb.TempDir(), truncateLongLog)
-	})
-	return v
-}
-
-// truncateLongLog deletes as many entries at once as a node does by default. A short run deletes fewer.
-func truncateLongLog(s logstore.Store) error {
-	const batch, entries = 250, 10_000
-	l := &auditedLog{Store: s, fail: func(error) {}} // its methods return the error too
-	var logs []*raft.Log
-	for i := range uint64(entries + batch) {
-		logs = append(logs, &raft.Log{Index: i + 1, Term: 1, Data: make([]byte, 128)})
-	}
-	for chunk := range slices.Chunk(logs, batch) {
-		if err := l.StoreLogs(chunk); err != nil {
-			return err
-		}
-	}
-	return l.DeleteRange(1, entries)
-}
-
-func isVolatile(open logstore.Opener, dir string) (volatile bool, err error) {
-	if err := withStore(open, dir, func(s logstore.Store) error { return s.StoreLogs([]*raft.Log{{Index: 1, Term: 1}}) }); err != nil {
-		return false, err
-	}
-	err = withStore(open, dir, func(s logstore.Store) error {
-		last, err := s.LastIndex()
-		volatile = last == 0
-		return err
-	})
-	return volatile, err
+	probe, err := storecheck.Run(tb.Context(), tb.TempDir(), open, "")
+	return verdict{err, probe.Reason == storecheck.Volatile, probe}
 }

@@ -57,7 +57,7 @@ func TestBadStoresAreNotApproved(t *testing.T) {
 			}
 			const is = "( is not ranked, because it)? "
 			for _, want := range []string{
-				"fails" + is + "failed: ", "panics" + is + "failed: ", "overshoots" + is + "failed: ",
+				"fails" + is + "fails when its log is truncated: ", "panics" + is + "fails when its log is truncated: ", "overshoots" + is + "fails when its log is truncated: ",
 				"volatile" + is + "loses its log", `\d ! \||volatile \(not durable\)`,
 				"unsynced" + is + "(seems not to|may or may not) sync", // TMPDIR may be in memory
 				"Continuing without the log store wal", `store=works/\S+ 5 `,
@@ -80,7 +80,7 @@ func TestVetTruncatesLongLog(t *testing.T) {
 		}
 		return s.DeleteRange(low, high)
 	}}
-	if v := vet(t, "limited", store.open); !errors.Is(v.err, errBroken) {
+	if v := vet(t, store.open); !errors.Is(v.err, errBroken) {
 		t.Errorf("got %v, want %v", v.err, errBroken)
 	}
 }

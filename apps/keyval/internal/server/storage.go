@@ -14,7 +14,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/features"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
@@ -23,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/storage/guard"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/stall"
+	"github.com/forkbikash/keyval/storage/storecheck"
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
 

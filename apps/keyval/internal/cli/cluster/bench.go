@@ -17,13 +17,13 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/lab/load"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
+	"github.com/forkbikash/keyval/storage/storecheck"
 )
 
 const benchAbout = `Each client has one operation in flight at a time. Without -rate, it sends the next one as soon as

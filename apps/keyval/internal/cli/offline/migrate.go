@@ -12,11 +12,11 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 	"github.com/forkbikash/keyval/storage/migrate"
+	"github.com/forkbikash/keyval/storage/storecheck"
 )
 
 // migrateCommand is keyval log migrate.

@@ -17,9 +17,9 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/storecheck"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
+	"github.com/forkbikash/keyval/storage/storecheck"
 )
 
 // LogSpeed is the latency of a log store's durable writes on this machine.

@@ -6,14 +6,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/logstore"
 )
 
 // DropsExtensions reports whether a new store below dir returns an entry with other Extensions than it
 // got, at once or after reopening. It returns false if the store fails in another way.
 func DropsExtensions(dir string, open logstore.Opener, arg string) bool {
-	dir, err := os.MkdirTemp(dir, datadir.ScratchPrefix)
+	dir, err := os.MkdirTemp(dir, ScratchPrefix)
 	if err != nil {
 		return false
 	}

@@ -9,7 +9,6 @@ import (
 	"os"
 	"time"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
@@ -17,6 +16,12 @@ import (
 // ErrFails is wrapped by the error for a store that hangs, panics, or goes wrong when its log is
 // truncated. That error reads well after the store's name. Any other means that the trial did not finish.
 var ErrFails = errors.New("fails")
+
+// ScratchPrefix begins the names of the temporary directories that this package creates.
+const ScratchPrefix = ".keyval-scratch-"
+
+// Volatile is the Reason in the result for a store that is empty when it is opened again.
+const Volatile = "it loses its log when it is closed"
 
 const (
 	// stepTimeout limits one step, which writes to the store at most twice.
@@ -28,7 +33,7 @@ const (
 // Run probes whether a new store below dir syncs, and whether it keeps its data when its log is
 // truncated. It abandons a store that hangs, and removes its files.
 func Run(ctx context.Context, dir string, open logstore.Opener, arg string) (syncprobe.Result, error) {
-	dir, err := os.MkdirTemp(dir, datadir.ScratchPrefix)
+	dir, err := os.MkdirTemp(dir, ScratchPrefix)
 	if err != nil {
 		return syncprobe.Result{}, err
 	}

@@ -79,7 +79,7 @@ func (t *trial) run(dir string) (r syncprobe.Result, err error) {
 		t.reopen, t.verify, t.extend, t.deleteAll, t.verify,
 	), t.close(), os.RemoveAll(t.dir))
 	if t.volatile {
-		r.Outcome, r.Reason = syncprobe.SeemsNotToSync, "it loses its log when it is closed"
+		r.Outcome, r.Reason = syncprobe.SeemsNotToSync, Volatile
 	}
 	return r, err
 }
