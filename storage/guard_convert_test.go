@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +27,42 @@ type converting struct {
 	logstore.Store
 	open logstore.Opener
 	dir  string
+	mu   sync.RWMutex // held exclusively while Store is replaced
+}
+
+func (c *converting) IsMonotonic() bool {
+	m, ok := c.Store.(raft.MonotonicLogStore)
+	return ok && m.IsMonotonic()
+}
+
+func (c *converting) hold() (release func()) {
+	c.mu.RLock()
+	return c.mu.RUnlock
+}
+
+func (c *converting) FirstIndex() (uint64, error) {
+	defer c.hold()()
+	return c.Store.FirstIndex()
+}
+
+func (c *converting) LastIndex() (uint64, error) {
+	defer c.hold()()
+	return c.Store.LastIndex()
+}
+
+func (c *converting) GetLog(index uint64, l *raft.Log) error {
+	defer c.hold()()
+	return c.Store.GetLog(index, l)
+}
+
+func (c *converting) DeleteRange(low, high uint64) error {
+	defer c.hold()()
+	return c.Store.DeleteRange(low, high)
+}
+
+func (c *converting) SetUint64(key []byte, n uint64) error {
+	defer c.hold()()
+	return c.Store.SetUint64(key, n)
 }
 
 // converted returns an opener of converting stores. After a crash, the store is first
@@ -44,13 +81,15 @@ func converted(open logstore.Opener, first guard.Mode) logstore.Opener {
 				return nil, err
 			}
 		}
-		return &converting{s, open, dir}, nil
+		return &converting{Store: s, open: open, dir: dir}, nil
 	}
 }
 
 func (c *converting) StoreLog(l *raft.Log) error { return c.StoreLogs([]*raft.Log{l}) }
 
 func (c *converting) StoreLogs(logs []*raft.Log) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if err := c.Store.StoreLogs(logs); err != nil {
 		return err
 	}
@@ -87,7 +126,7 @@ func checkNoChecksums(s logstore.Store) error {
 	}
 	for index := first; index <= last; index++ {
 		var e raft.Log
-		if err := s.GetLog(index, &e); err != nil {
+		if err := s.GetLog(index, &e); err != nil && !errors.Is(err, raft.ErrLogNotFound) { // the log may have a gap
 			return err
 		}
 		if bytes.HasSuffix(e.Extensions, []byte("kvgd")) {

@@ -27,10 +27,7 @@ Usage: %s [flags]
   -seed N        first seed (default 1)
   -cuts N        power cuts per run (default 100)
   -limit TIME    time limit per store and rule (default 30s)
-  -speed TIME    benchmark time per store and operation (default 500ms); 0 turns
-                 benchmarks off
-  -dir DIR       directory for scorecard.json, index.html, speed.svg and NAME.svg
-                 (default scorecard)
+  -dir DIR       directory for scorecard.json, index.html and NAME.svg (default scorecard)
   -require       exit with code 1 unless every store passes all checks that Raft relies on;
                  advice never changes the exit code
   -allow-unchecked
@@ -93,7 +90,6 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 	f.Uint64Var(&s.First, "seed", 1, "")
 	f.IntVar(&s.Cuts, "cuts", 100, "")
 	f.DurationVar(&s.Limit, "limit", 30*time.Second, "")
-	f.DurationVar(&s.Speed, "speed", 500*time.Millisecond, "")
 	switch err = f.Parse(args[1:]); {
 	case errors.Is(err, flag.ErrHelp):
 		_, _ = fmt.Fprintf(stdout, usage, strings.Join(names(stores), ", "), filepath.Base(args[0]))
@@ -102,8 +98,6 @@ func parse(args []string, stdout io.Writer, stores []Store) (s settings, err err
 		err = fmt.Errorf("unexpected argument %q: -h lists the flags", f.Arg(0))
 	case s.Seeds < 1 || s.Cuts < 1 || s.Limit <= 0 || s.First < 1:
 		err = errors.New("-seeds, -seed, -cuts and -limit must be positive")
-	case s.Speed == 0:
-		s.Speed = -1 // disables benchmarks
 	}
 	return s, err
 }

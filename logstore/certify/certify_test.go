@@ -28,7 +28,7 @@ type inmem struct {
 func stores() []Store {
 	var locks sync.Map
 	return []Store{
-		{Name: "raft's <b>", Volatile: true, Lacks: []string{"read-only", "many", "space", "delete-every-index"}, Open: func(string, logstore.Options) (logstore.Store, error) {
+		{Name: "raft's <b>", Volatile: true, Lacks: []string{"read-only", "many", "space", "random", "delete-every-index"}, Open: func(string, logstore.Options) (logstore.Store, error) {
 			return inmem{raft.NewInmemStore(), io.NopCloser(nil)}, nil
 		}},
 		{Name: "forgets", Lacks: []string{""}, Open: func(string, logstore.Options) (logstore.Store, error) {
@@ -58,10 +58,10 @@ func TestMain(m *testing.M) {
 func TestRunWritesAll(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "card")
 	var stdout, stderr bytes.Buffer
-	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1", "-speed", "1ms"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
+	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-seeds", "1", "-cuts", "1"}, &stdout, &stderr, stores()); code != kit.ExitFailure {
 		t.Errorf("with -require: got exit code %d, want %d: %s", code, kit.ExitFailure, &stderr)
 	}
-	for _, want := range []string{"number-miss: GetUint64 of a missing key", "broken could not be checked: open: no disk", `beginning with "`, "time relative", "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
+	for _, want := range []string{"number-miss: GetUint64 of a missing key", "broken could not be checked: open: no disk", `beginning with "`, "Advice for raft's <b>", "locked could not be checked: the store keeps its lock after Close"} {
 		if !strings.Contains(stdout.String(), want) {
 			t.Errorf("got %s, want it to say %q", &stdout, want)
 		}
@@ -80,10 +80,6 @@ func TestRunWritesAll(t *testing.T) {
 	if strings.Contains(page, "<b>") || !strings.Contains(page, "raft&#39;s &lt;b&gt;") || strings.Contains(page, "src=") {
 		t.Error("the page has a name as markup, or needs other files")
 	}
-	picture := read(t, dir, "speed.svg")
-	if err := xml.Unmarshal(picture, new(struct{})); err != nil || !bytes.Contains(picture, []byte(">forgets<")) || !strings.Contains(page, string(picture)) {
-		t.Errorf("got picture %s, error %v; want it in the page, too", picture, err)
-	}
 	badge := read(t, dir, "broken.svg")
 	if err := xml.Unmarshal(badge, new(struct{})); err != nil || !bytes.Contains(badge, []byte("not checked")) {
 		t.Errorf("got badge %s, error %v", badge, err)
@@ -92,10 +88,10 @@ func TestRunWritesAll(t *testing.T) {
 
 func TestAllowUncheckedIgnoresAdviceAndKeepsVerdict(t *testing.T) {
 	lenient := stores()[0]
-	lenient.Lacks = []string{"empty", "delete", "read", "many", "space", "cut", "overwrite", "restart", "stable", "close"}
+	lenient.Lacks = []string{"empty", "delete", "read", "many", "space", "cut", "overwrite", "restart", "random", "close"}
 	dir := t.TempDir()
 	var out bytes.Buffer
-	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-allow-unchecked", "-speed", "0"}, &out, &out, []Store{lenient}); code != 0 {
+	if code := run([]string{"certify", "-dir", dir, "-limit", "1m", "-require", "-allow-unchecked"}, &out, &out, []Store{lenient}); code != 0 {
 		t.Errorf("got exit code %d, want 0: %s", code, &out)
 	}
 	var c logstoretest.Card

@@ -30,10 +30,8 @@ type Verdict struct {
 	Seconds  int           `json:"seconds"`
 	Rules    []RuleResult  `json:"rules"`
 	Crashes  []CrashResult `json:"crashes,omitempty"`
-	Speeds   []Speed       `json:"speeds,omitempty"`
 
-	// Sync estimates whether the store syncs, if the outcome is Unchecked. It decides whether
-	// the speeds are ranked, and never the verdict.
+	// Sync estimates whether the store syncs, if the outcome is Unchecked. It never decides the verdict.
 	Sync *syncprobe.Result `json:"sync,omitempty"`
 
 	// Stopped says why the store ended the run early, if it did.
@@ -320,9 +318,6 @@ func (c *Card) Text(w io.Writer) error {
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if err := c.speedText(w); err != nil {
-		return err
-	}
 	var b strings.Builder
 	list := func(title string, findings []Finding) {
 		if len(findings) > 0 {
@@ -363,8 +358,10 @@ func (v Verdict) kept(ofRaft bool) string {
 }
 
 const (
-	batchesPart  = "large batches"
-	filesPart    = "file changes"
+	cutsPart     = "cuts"
+	tornPart     = "torn writes"
+	errorsPart   = "disk errors"
+	fullPart     = "full disk"
 	restartPart  = "SafeRestart"
 	failStopPart = "FailStop"
 	votePart     = "AtomicVote"
@@ -372,7 +369,7 @@ const (
 )
 
 func crashNames() []string {
-	return []string{"cuts", "torn writes", "disk errors", "full disk", batchesPart, filesPart, restartPart, failStopPart, votePart, damagePart}
+	return []string{cutsPart, tornPart, errorsPart, fullPart, restartPart, failStopPart, votePart, damagePart}
 }
 
 // isAdvice reports whether one of crashNames is left out of the verdict.
@@ -392,4 +389,24 @@ func (v Verdict) survived() (cells []string) {
 		cells = append(cells, cell)
 	}
 	return cells
+}
+
+// promiseLegend explains the parts that a scorecard has for each CrashPromise.
+func promiseLegend() []Finding {
+	return []Finding{
+		{restartPart, "what Open finds is durable; " + withGuard(restartPart)},
+		{failStopPart, "no write is accepted after one has failed; " + withGuard(failStopPart)},
+		{votePart, "a crash never leaves half a vote; " + withGuard(votePart)},
+	}
+}
+
+// withGuard says what keyval's guard does for a store that fails a part, or returns "".
+func withGuard(part string) string {
+	switch part {
+	case restartPart:
+		return "keyval's guard makes up for this after a kill, but not after a failed sync"
+	case failStopPart, votePart:
+		return "keyval's guard makes up for this"
+	}
+	return ""
 }

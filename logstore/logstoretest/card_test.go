@@ -19,10 +19,10 @@ func TestVerdict(t *testing.T) {
 		{"suspicious timing", func(v *Verdict) { v.Sync = &syncprobe.Result{Outcome: syncprobe.SeemsNotToSync} }, Passed, "seems not to sync"},
 		{"no FUSE", func(v *Verdict) { v.Crashes = nil }, Unchecked, crashNeeds},
 		{"no torn write", func(v *Verdict) { v.Crashes[1].Checks = 0 }, Unchecked, "not checked: torn writes"},
-		{"out of sight", func(v *Verdict) { v.Crashes[5].NotChecked = "it needs links" }, Unchecked, "file changes: it needs links"},
-		{"one file", func(v *Verdict) { v.Crashes[5].Note = "began no new file" }, Passed, "relies on; began no new file"},
-		{"no SafeRestart", func(v *Verdict) { v.Crashes[6].Failures = 1 }, Broken, "but not after a failed sync)"},
-		{"no FailStop or AtomicVote", func(v *Verdict) { v.Crashes[7].Failures, v.Crashes[8].Failures = 1, 1 }, Passed, "(keyval's guard makes up for this)"},
+		{"out of sight", func(v *Verdict) { v.Crashes[3].NotChecked = "it needs links" }, Unchecked, "full disk: it needs links"},
+		{"one file", func(v *Verdict) { v.Crashes[0].Note = "began no new file" }, Passed, "relies on; began no new file"},
+		{"no SafeRestart", func(v *Verdict) { v.Crashes[4].Failures = 1 }, Broken, "but not after a failed sync)"},
+		{"no FailStop or AtomicVote", func(v *Verdict) { v.Crashes[5].Failures, v.Crashes[6].Failures = 1, 1 }, Passed, "(keyval's guard makes up for this)"},
 		{"lower limit", func(v *Verdict) {
 			v.Rules = append(v.Rules, RuleResult{Rule: limitRule, Outcome: Broken, Why: acceptsLargest(&lab{open: limitedTo(16 << 20)(newShelf()), dir: t.TempDir()}).Error()})
 		}, Passed, "relies on; accepts entries of only about 16 MiB"},
@@ -53,24 +53,6 @@ func TestVerdict(t *testing.T) {
 				t.Errorf("got MeetsContract %t and %q for a store that is %s", v.MeetsContract(), v.Summary(), c.want)
 			}
 		})
-	}
-}
-
-func TestRankLeavesOutUnsafeStores(t *testing.T) {
-	syncs := &syncprobe.Result{Outcome: syncprobe.SeemsToSync}
-	verdicts := []Verdict{
-		{Name: "never syncs", Outcome: Unchecked, Sync: &syncprobe.Result{Outcome: syncprobe.SeemsNotToSync}},
-		{Name: "has faults", Outcome: Broken, Sync: syncs},
-		{Name: "fails the probe", Outcome: Unchecked},
-		{Name: "slow", Outcome: Passed},
-		{Name: "fast", Outcome: Unchecked, Sync: syncs},
-		{Name: "on tmpfs", Outcome: Unchecked, Sync: &syncprobe.Result{Outcome: syncprobe.CannotTell}},
-	}
-	rank("append", []float64{1, 2, 3, 200, 100, 4}, verdicts)
-	for i, want := range []string{"not ranked (1 µs)", "not ranked (2 µs)", "not ranked (3 µs)", "2.0 (200 µs)", "1.0 (100 µs)", "not ranked (4 µs)"} {
-		if got := verdicts[i].Speeds[0].String(); got != want {
-			t.Errorf("%s: got %q, want %q", verdicts[i].Name, got, want)
-		}
 	}
 }
 

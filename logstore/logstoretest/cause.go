@@ -63,15 +63,12 @@ func (c Cause) String() string {
 	case causeOpen:
 		return "fails to open after some crashes"
 	case causeAppend:
-		return "refuses appends after some crashes"
+		return "refuses writes after some crashes"
 	case causeHang:
 		return "hangs during or after some disk faults"
 	}
 	return "loses data or fails in another way after some crashes"
 }
-
-// errFoundNotDurable marks the failure of a power cut right after a restarted store has opened.
-var errFoundNotDurable = errors.New("after the next power cut")
 
 // causedError is a failure and its cause.
 type causedError struct {
@@ -81,21 +78,20 @@ type causedError struct {
 
 func (e causedError) Unwrap() error { return e.error }
 
-// diagnose finds the cause of err, with which the trial failed on the image failed. It repeats
+// diagnose finds the cause of err, with which the run r of the trial has just failed. It repeats
 // the trial on file systems that each make up for one kind of missing sync. The first on which
 // the store passes shows what the store left out.
-func (c crashTrial) diagnose(s *crashSession, failed *crashfs.Image, err error) error {
-	if errors.Is(err, errCrashHang) {
-		return err
+func (t trial) diagnose(sim *simulation, r *run, err error) Cause {
+	switch {
+	case errors.Is(err, errCrashHang) || sim.lastCut == nil || sim.damaged:
+		return Cause{Kind: symptom(err)}
+	case r.onlyFound:
+		return Cause{Kind: causeRestart}
+	case !r.wrote && symptom(err) == causeOpen:
+		return Cause{Kind: causeCreation}
 	}
-	if errors.Is(err, errFoundNotDurable) {
-		cause := Cause{Kind: causeRestart}
-		return causedError{fmt.Errorf("%w\ncause: the store %s", err, cause), cause}
-	}
-	if c.order.Acked == 0 && failed == c.image && symptom(err) == causeOpen {
-		return causedError{err, Cause{Kind: causeCreation}}
-	}
-	u, inFlight := failed.Unsynced(), failed == c.image && c.order.Acked < c.order.Begun
+	defer func() { sim.spare = crashfs.Keep{} }()
+	u, inFlight := sim.lastCut.Unsynced(), sim.doubted
 	left := symptom(err) // what is still wrong; a store may have a second bug behind the first
 	for _, e := range []struct {
 		cause   Cause
@@ -112,16 +108,17 @@ func (c crashTrial) diagnose(s *crashSession, failed *crashfs.Image, err error) 
 		if !e.applies || e.spare.Data && inFlight && left != causeOther {
 			continue
 		}
-		_, again := c.run(s, e.spare)
+		sim.spare = e.spare
+		_, again := t.run(sim)
 		if again == nil {
 			e.cause.Files = e.cause.Files[:min(len(e.cause.Files), maxFiles)]
-			return causedError{fmt.Errorf("%w\ncause: the store %s", err, e.cause), e.cause}
+			return e.cause
 		}
 		if left = symptom(again); left == causeHang {
 			break
 		}
 	}
-	return causedError{err, Cause{Kind: left}}
+	return Cause{Kind: left}
 }
 
 // symptom returns the kind of a failure that no missing sync explains.
@@ -131,7 +128,7 @@ func symptom(err error) string {
 		return causeHang
 	case strings.Contains(text, failedToOpen):
 		return causeOpen
-	case strings.Contains(text, failedToAppend):
+	case strings.Contains(text, failedToWrite):
 		return causeAppend
 	}
 	return causeOther

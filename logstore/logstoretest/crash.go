@@ -1,10 +1,11 @@
 package logstoretest
 
 import (
+	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
-	"path"
 	"runtime"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/logstore/internal/kit"
+	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
 // CrashPromise is a guarantee beyond [logstore.Store] that a store offers and Crash
@@ -39,12 +41,13 @@ const (
 // Environment variables that configure Crash.
 const (
 	// CrashCutsEnv sets the number of power cuts per call to Crash; the default is 100.
-	// The numbers of the other faults scale with it. So do the checks of large batches and of
-	// file changes, and the size to which a store is filled, but only up to the default.
+	// The numbers of the other faults scale with it. So do the sizes of the batches and of the
+	// log, but only up to the default.
 	CrashCutsEnv = "KEYVAL_CRASH_CUTS"
 
 	// CrashSeedEnv sets the seed, which every failure prints. It reproduces the
-	// operations and random choices, but not the timing of a store's background syncs.
+	// operations and random choices, but not the timing of goroutines. It also sets
+	// the seed of the random rules in [Run], which is 1 by default.
 	CrashSeedEnv = "KEYVAL_CRASH_SEED"
 
 	// CrashFiguresEnv names a file to which crash counts are appended in batches, as JSON
@@ -67,31 +70,32 @@ const (
 //		t.Run("mine", func(t *testing.T) { logstoretest.Crash(t, mystore.Open) })
 //	}
 //
-// The child runs a sequence of appends, truncations at either end, votes and reopens, and
-// reports when each operation starts and when it is acknowledged. The subtests are:
+// The child runs random appends, deletions, votes, reads and restarts, concurrently where Raft
+// does: first on a short log, then with batches of up to 4,096 entries and 16 MiB, and then on a
+// log that grows to 140 MiB. The kit watches the store's system calls, and tries faults at each
+// kind of call that it has not seen before. The subtests are:
 //
-//   - cuts: at every sync, after every acknowledgement and at random writes in between.
-//     Each cut is checked with all unsynced data lost, and some also with all of it, or
-//     random sectors of it, surviving.
+//   - cuts: the power fails before a sync or a change of a directory, or after an
+//     acknowledgement. All unsynced data is lost, or none, or random sectors of it.
 //   - torn writes: the last unsynced write is cut off at an arbitrary byte.
-//   - disk errors: the n-th write or sync fails once. What a failed sync should
-//     have written is lost, though it can still be read and the next sync succeeds.
-//     Syncs of directories are rare, so they are counted separately.
-//   - full disk: no more than n bytes fit.
-//   - large batches: cuts and disk errors in batches of up to 4,096 entries and nearly 16 MiB,
-//     and cuts in deletions of thousands of entries.
-//   - file changes: the store is filled until it has begun a few new files, with at most
-//     140 MiB. There are cuts and disk errors where it changes files, and in deletions
-//     across files. If the store begins no new file, the test's log says so. Otherwise it is
-//     also taken through a dozen files without any fault, in the temporary directory, as in
-//     the rule many-files. With files of 64 MiB, that needs about 1 GiB of disk space.
+//   - disk errors: a write, sync, read, lookup or change of a directory fails, also in Open, or a
+//     write is short. What a failed sync should have written is lost, though it can still be
+//     read and the next sync succeeds. The run goes on after the error, and then the power fails.
+//   - full disk: the same with ENOSPC.
+//   - one for each promise.
+//
+// If the store begins no new file, the test's log says so. If its files are too large for the
+// rule many-files, that is repeated at their size, in the temporary directory. With files of
+// 64 MiB, it needs about 1 GiB of disk space.
+//
+// The first failure of a subtest is shrunk to the few steps that cause it, if it repeats.
 //
 // After each fault the store is reopened and must have everything that was acknowledged:
 // each entry's index, term, type, data and extensions, CurrentTerm and the vote. An
 // in-flight operation may or may not have taken effect; an append or a deletion may also
 // be partial, as long as the log has no hole. The store must then accept writes, and
 // retain them across a reopen and another power cut. A store may respond to an I/O error
-// by returning an error or ending the process, or may tolerate it if nothing is lost.
+// by returning errors or ending the process, but must keep what it acknowledges afterwards.
 // With [SafeRestart], the store is also reopened before the power fails.
 //
 // Crash needs Linux, /dev/fuse, and root or fusermount. If any is missing, it skips the
@@ -100,65 +104,88 @@ const (
 func Crash(t *testing.T, open logstore.Opener, promises ...CrashPromise) {
 	t.Helper()
 	if k := startCrash(t, open, promises...); k != nil {
-		k.runParts(t, append(k.crashParts(), k.largeParts()...))
+		k.report(t, k.survey(k.faults, k.faultParts()...))
 	}
 }
 
-// crashPart is one kind of fault to inject.
-type crashPart struct {
-	name string
-	run  func() []error
-}
-
-func (k *crashKit) crashParts() []crashPart {
-	return []crashPart{
-		{"cuts", k.cuts},
-		{"torn writes", k.tornWrites},
-		{"disk errors", k.diskErrors},
-		{"full disk", k.fullDisk},
-	}
-}
-
-// largeParts write megabytes, so a scorecard runs them with one seed only.
-func (k *crashKit) largeParts() []crashPart {
-	return []crashPart{{batchesPart, k.largeBatches}, {filesPart, k.fileChanges}}
-}
-
-func (k *crashKit) runParts(t *testing.T, parts []crashPart) {
+// CrashDamage flips a random bit in the files of a store that lost power, and reopens it.
+// The store must either report the damage, by failing an open or a read or by ending the
+// process, or still have everything that was acknowledged. An entry that differs, is
+// lost, or reads as not found is a failure. Deleted entries may reappear: Raft deletes
+// before it acknowledges anything in their place, so to Raft that is just a deletion that
+// has not happened yet.
+//
+// [logstore.Store] does not promise this, and a store without checksums fails. The count,
+// the seed and the system requirements are the same as for [Crash].
+func CrashDamage(t *testing.T, open logstore.Opener) {
 	t.Helper()
-	if why := k.outOfSight(); why != "" {
-		t.Skip("not checked: " + why)
-	}
-	for _, part := range parts {
-		k.run(t, part)
+	if k := startCrash(t, open); k != nil {
+		k.report(t, k.survey(k.flippedBits, damagePart))
 	}
 }
 
-// check runs one part.
-func (k *crashKit) check(part crashPart) CrashPart {
-	k.made, k.hangs, k.note = 0, 0, ""
-	failures := part.run()
-	return k.withoutUnsupported(CrashPart{Name: part.name, Checks: k.made, Failures: failures, Note: k.note})
-}
-
-// crashKit holds the state of one call to Crash. Its parts return their failures, so that
-// they can be tested against faulty stores.
+// crashKit holds the state of one call to Crash. It collects failures, so that it can be
+// tested against faulty stores.
 type crashKit struct {
-	child    kit.Launch
-	logf     func(format string, args ...any)
-	label    string // name used in the figures
-	tmp      string // parent of the mount points; "" means the temporary directory
-	promises CrashPromise
-	cutCount int
-	seed     uint64
-	limit    time.Duration // time limit for one call to the store
-	made     int           // checks
-	hangs    int
-	note     string // what the current part has to say besides failures
-	refused  string // a feature that the store asked for, and the simulated disk lacks
+	child      kit.Launch
+	open       logstore.Opener
+	label      string // name used in the figures
+	tmp        string // parent of the mount points; "" means the temporary directory
+	promises   CrashPromise
+	cutCount   int
+	large      bool // whether large batches and a long log are explored too
+	seed       uint64
+	limit      time.Duration // time limit for one step
+	shrinkTime time.Duration
+	enough     int // the number of failures that ends the run, if not 0
 
-	// restarts, if not nil, receives the checks of SafeRestart from all parts.
-	restarts *CrashPart
+	dir   string
+	mount *crashfs.Mounted
+	disks int
+	spent int64 // the cost of all runs
+	hangs int
+
+	parts   []*CrashPart
+	written map[crashFigure]int // the figures so far
+	err     error               // of writing them
+}
+
+// faultParts returns the parts that faults fills.
+func (k *crashKit) faultParts() []string {
+	names := []string{cutsPart, tornPart, errorsPart, fullPart}
+	for i, promise := range []CrashPromise{SafeRestart, FailStop, AtomicVote} {
+		if k.promises&promise != 0 {
+			names = append(names, []string{restartPart, failStopPart, votePart}[i])
+		}
+	}
+	return names
+}
+
+func (k *crashKit) part(name string) *CrashPart {
+	i := slices.IndexFunc(k.parts, func(p *CrashPart) bool { return p.Name == name })
+	if i < 0 {
+		i, k.parts = len(k.parts), append(k.parts, &CrashPart{Name: name})
+	}
+	return k.parts[i]
+}
+
+// survey calls check, unless the store is out of sight, and returns the named parts.
+func (k *crashKit) survey(check func(), names ...string) (found []CrashPart) {
+	err := k.mounted(func() {
+		why := k.outOfSight()
+		if why == "" {
+			check()
+			k.figures()
+		}
+		for _, name := range names {
+			k.part(name).NotChecked = why
+			found = append(found, k.withoutUnsupported(*k.part(name)))
+		}
+	})
+	if err = errors.Join(err, k.err); err != nil {
+		found = append(found, CrashPart{Name: names[0], Failures: []error{err}})
+	}
+	return found
 }
 
 // startCrash does not return in its own child process, and returns nil in a child of
@@ -179,7 +206,7 @@ func startCrash(t *testing.T, open logstore.Opener, promises ...CrashPromise) *c
 		t.Fatalf("crashes cannot be simulated: %v", err)
 	}
 	k := &crashKit{
-		child: kit.LaunchTest(t.Name()), logf: t.Logf, label: t.Name(), limit: crashPatience,
+		child: kit.LaunchTest(t.Name()), open: open, label: t.Name(), limit: crashPatience, large: true, shrinkTime: shrinkTime, enough: maxFailures,
 		cutCount: int(crashNumber(t, CrashCutsEnv, 100)),
 		seed:     crashNumber(t, CrashSeedEnv, uint64(time.Now().UnixNano())>>10&0xffffffff),
 	}
@@ -204,41 +231,37 @@ func crashNumber(t *testing.T, name string, otherwise uint64) uint64 {
 }
 
 // shownFailures is how many failures of one part are printed. The rest are similar.
-const shownFailures = 5
+const shownFailures = 3
 
-func (k *crashKit) run(t *testing.T, part crashPart) {
+// report has a subtest for each part.
+func (k *crashKit) report(t *testing.T, parts []CrashPart) {
 	t.Helper()
-	name := part.name
-	t.Run(name, func(t *testing.T) {
-		t.Helper()
-		if t.Name() != k.child.ID+"/"+strings.ReplaceAll(name, " ", "_") {
-			t.Fatal("Crash was already called in this test: give each call its own test or subtest")
-		}
-		k.logf, k.label = t.Logf, t.Name()
-		found := k.check(part)
-		failures := found.Failures
-		if found.Note != "" {
-			t.Log("the store " + found.Note)
-		}
-		for i, err := range failures {
-			if i == shownFailures {
-				break
+	if why := parts[0].NotChecked; why != "" && parts[0].Checks == 0 {
+		t.Skip("not checked: " + why)
+	}
+	for _, p := range parts {
+		t.Run(p.Name, func(t *testing.T) {
+			t.Helper()
+			if t.Name() != k.child.ID+"/"+strings.ReplaceAll(p.Name, " ", "_") {
+				t.Fatal("Crash was already called in this test: give each call its own test or subtest")
 			}
-			t.Error(err)
-		}
-		if found.NotChecked != "" && len(failures) == 0 {
-			t.Skip("not checked: " + found.NotChecked)
-		}
-		if found.Checks == 0 && len(failures) == 0 {
-			t.Skip("not checked: the store wrote and synced nothing that this fault applies to")
-		}
-		t.Logf("%d of %d failed", len(failures), found.Checks)
-		if name != damagePart {
-			for _, c := range causesOf(failures) {
-				t.Logf("in %d of them, the store %s", c.Failures, c)
+			if p.Note != "" {
+				t.Log("the store " + p.Note)
 			}
-		}
-	})
+			for _, err := range p.Failures[:min(len(p.Failures), shownFailures)] {
+				t.Error(servedBelow.ReplaceAllString(err.Error(), ""))
+			}
+			if len(p.Failures) == 0 && (p.NotChecked != "" || p.Checks == 0) {
+				t.Skip("not checked: " + cmp.Or(p.NotChecked, "the store did nothing that this fault applies to"))
+			}
+			t.Logf("%d of %d failed", len(p.Failures), p.Checks)
+			if !isAdvice(p.Name) {
+				for _, c := range causesOf(p.Failures) {
+					t.Logf("in %d of them, the store %s", c.Failures, c)
+				}
+			}
+		})
+	}
 }
 
 // CrashPart holds the failures found by one part of [Crash] or by [CrashDamage].
@@ -251,30 +274,6 @@ type CrashPart struct {
 	NotChecked, Note string
 }
 
-// CrashSurvey runs everything that [Crash] and [CrashDamage] do, and returns the results
-// instead of failing the test. Use it for stores that are known to fail. The requirements
-// of Crash apply, and the test must make no other crash call.
-func CrashSurvey(t *testing.T, open logstore.Opener, promises ...CrashPromise) []CrashPart {
-	t.Helper()
-	k := startCrash(t, open, promises...)
-	if k == nil {
-		return nil
-	}
-	return k.survey(slices.Concat(k.crashParts(), k.largeParts(), k.damageParts()))
-}
-
-func (k *crashKit) survey(parts []crashPart) (found []CrashPart) {
-	why := k.outOfSight()
-	for _, part := range parts {
-		if why != "" {
-			found = append(found, CrashPart{Name: part.name, NotChecked: why})
-		} else {
-			found = append(found, k.check(part))
-		}
-	}
-	return found
-}
-
 // crashFigure is a line of the file that CrashFiguresEnv names.
 type crashFigure struct {
 	What    string `json:"what"`
@@ -283,28 +282,32 @@ type crashFigure struct {
 	N       int    `json:"n"`
 }
 
-// figure records how many crashes were simulated and how many failed.
-func (k *crashKit) figure(made, failed int) error {
+// figures records how many crashes were simulated since its last call, and how many failed.
+func (k *crashKit) figures() {
 	file := os.Getenv(CrashFiguresEnv)
 	if file == "" {
-		return nil
+		return
 	}
-	test, part := path.Split(k.label)
-	var lines []byte
-	for outcome, n := range map[string]int{"good": made - failed, "wrong": failed} {
-		if n == 0 {
-			continue
+	if k.written == nil {
+		k.written = make(map[crashFigure]int)
+	}
+	var lines bytes.Buffer
+	for _, p := range k.parts {
+		if p.Name == failStopPart || p.Name == votePart {
+			continue // other parts count the same crashes
 		}
-		line, err := json.Marshal(crashFigure{strings.ReplaceAll(part, "_", " "), strings.TrimSuffix(test, "/"), outcome, n})
-		if err != nil {
-			return err
+		for outcome, n := range map[string]int{"good": p.Checks - len(p.Failures), "wrong": len(p.Failures)} {
+			kind := crashFigure{What: p.Name, On: k.label, Outcome: outcome}
+			if f := kind; n > k.written[kind] {
+				f.N, k.written[kind] = n-k.written[kind], n
+				_ = json.NewEncoder(&lines).Encode(f) // never fails
+			}
 		}
-		lines = append(append(lines, line...), '\n')
 	}
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // meant to be world-readable
-	if err != nil {
-		return err
+	if err == nil {
+		_, err = f.Write(lines.Bytes()) // a single write, because other processes may append too
+		err = errors.Join(err, f.Close())
 	}
-	_, err = f.Write(lines) // a single write, because other processes may append too
-	return errors.Join(err, f.Close())
+	k.err = cmp.Or(k.err, err)
 }

@@ -1,8 +1,9 @@
-//go:build long
+//go:build long && unix
 
 package logstoretest
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -20,32 +22,28 @@ import (
 )
 
 // TestCrashWithSegments is the control for a store with several files.
-func TestCrashWithSegments(t *testing.T) { Crash(t, openSegments(honest), FailStop, SafeRestart) }
+func TestCrashWithSegments(t *testing.T) {
+	t.Setenv(CrashCutsEnv, cmp.Or(os.Getenv(CrashCutsEnv), "20"))
+	Crash(t, serially(openSegmentsOf(1<<20, honest)), FailStop, SafeRestart)
+}
 
-// Each of these stores passes the power cuts of the random script, and fails where it changes files.
+// Each of these stores fails only where it changes files.
 func TestCrashCatchesInFileChanges(t *testing.T) {
 	for mistake, says := range map[crashMistake]string{
 		leavesOldUnsynced:  "depends on unsynced writes",
 		leavesNewUnnamed:   "misses a directory sync",
 		refusesEmptyFile:   failedToOpen,
-		removesTailUpwards: "(tail)",
-		removesHeadFirst:   "(head)",
-		removesLoosely:     failedToOpen,
-		ignoresOldError:    "EIO at sync",
-		trustsNewName:      "fix: in Open",
-		misordersOwnFiles:  "(tail)",
+		removesTailUpwards: "delete the newest",
+		removesHeadFirst:   "the first file is missing",
+		removesLoosely:     "delete the newest",
+		ignoresOldError:    "at sync",
+		trustsNewName:      "restarted",
+		misordersOwnFiles:  "delete the newest",
 	} {
 		t.Run(string(mistake), func(t *testing.T) {
 			t.Parallel()
-			k := startCrash(t, openSegments(mistake), SafeRestart)
-			k.cutCount, k.seed = 10, 1
-			if failures := k.cuts(); len(failures) > 0 {
-				t.Errorf("in a single file: %v", failures[0])
-			}
-			k.cutCount = fullCuts
-			failures := k.fileChanges()
-			if !slices.ContainsFunc(failures, func(err error) bool { return strings.Contains(err.Error(), says) }) {
-				t.Errorf("got %v in %d checks, want a failure that says %q", failures, k.made, says)
+			if found := findings(t, serially(openSegmentsOf(256<<10, mistake)), waves(3, 3)); !strings.Contains(fmt.Sprint(found), says) {
+				t.Errorf("got %v, want a failure that says %q", found, says)
 			}
 		})
 	}
@@ -68,13 +66,13 @@ func TestManyFilesCatches(t *testing.T) {
 		t.Run(fmt.Sprint(tc.mistake, " ", tc.size), func(t *testing.T) {
 			open := openSegmentsOf(tc.size, tc.mistake)
 			if tc.crash {
-				k := startCrash(t, open)
+				k := startCrash(t, serially(open))
 				k.cutCount, k.seed = 20, 1
-				if failures := k.fileChanges(); len(failures) != 1 || !strings.Contains(failures[0].Error(), "a dozen files") {
+				if failures := k.survey(k.faults, cutsPart)[0].Failures; len(failures) != 1 || !strings.Contains(failures[0].Error(), "a dozen files") {
 					t.Errorf("got %v, want one failure with a dozen files", failures)
 				}
 			}
-			if err := checkOrdered(open, crashOrder{Rule: filesRule, Dir: t.TempDir(), Limit: patience}); (err != nil) != tc.rule {
+			if err := checkOrdered(open, crashOrder{Rule: filesRule, Dir: t.TempDir(), Limit: patience}, func() {}); (err != nil) != tc.rule {
 				t.Errorf("the rule returns %v, want an error: %t", err, tc.rule)
 			}
 		})
@@ -130,7 +128,7 @@ func (g *segment) next() uint64 { return g.base + uint64(len(g.logs)) }
 var big = binary.BigEndian
 
 func appendEntry(b []byte, l *raft.Log) []byte {
-	body := slices.Concat(big.AppendUint64(nil, l.Term), []byte{byte(l.Type), byte(len(l.Extensions))}, l.Extensions, l.Data)
+	body := slices.Concat(big.AppendUint64(nil, l.Term), big.AppendUint32([]byte{byte(l.Type)}, uint32(len(l.Extensions))), l.Extensions, l.Data)
 	return append(big.AppendUint32(big.AppendUint32(b, uint32(len(body))), crc32.ChecksumIEEE(body)), body...)
 }
 
@@ -142,7 +140,8 @@ func (g *segment) parse(b []byte) {
 			return
 		}
 		body := b[8 : 8+n]
-		g.logs = append(g.logs, &raft.Log{Index: g.next(), Term: big.Uint64(body), Type: raft.LogType(body[8]), Extensions: body[10 : 10+body[9]], Data: body[10+body[9]:]})
+		data := 13 + big.Uint32(body[9:])
+		g.logs = append(g.logs, &raft.Log{Index: g.next(), Term: big.Uint64(body), Type: raft.LogType(body[8]), Extensions: body[13:data], Data: body[data:]})
 		g.ends, b = append(g.ends, g.size()+8+n), b[8+n:]
 	}
 }
@@ -159,7 +158,30 @@ func writeAt(path string, off int, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-func openSegments(m crashMistake) logstore.Opener { return openSegmentsOf(1<<20, m) }
+// serial is a monotonic store that takes one call at a time.
+type serial struct{ *twisted }
+
+func (serial) IsMonotonic() bool { return true }
+
+func serially(open logstore.Opener) logstore.Opener {
+	return func(dir string, o logstore.Options) (logstore.Store, error) {
+		s, err := open(dir, o)
+		var mu sync.Mutex
+		alone := func() func() { mu.Lock(); return mu.Unlock }
+		return serial{&twisted{
+			first:       func() (uint64, error) { defer alone()(); return s.FirstIndex() },
+			last:        func() (uint64, error) { defer alone()(); return s.LastIndex() },
+			getLog:      func(i uint64, l *raft.Log) error { defer alone()(); return s.GetLog(i, l) },
+			storeLogs:   func(logs []*raft.Log) error { defer alone()(); return s.StoreLogs(logs) },
+			deleteRange: func(low, high uint64) error { defer alone()(); return s.DeleteRange(low, high) },
+			set:         func(key, value []byte) error { defer alone()(); return s.Set(key, value) },
+			setUint64:   func(key []byte, n uint64) error { defer alone()(); return s.SetUint64(key, n) },
+			get:         func(key []byte) ([]byte, error) { return s.Get(key) },
+			getUint64:   func(key []byte) (uint64, error) { return s.GetUint64(key) },
+			close:       func() error { return s.Close() },
+		}}, err
+	}
+}
 
 func openSegmentsOf(size int, m crashMistake) logstore.Opener {
 	return func(dir string, _ logstore.Options) (logstore.Store, error) {
@@ -169,8 +191,19 @@ func openSegmentsOf(size int, m crashMistake) logstore.Opener {
 			if err := json.Unmarshal(b, &s.meta); err != nil {
 				return nil, err
 			}
+		} else if !errors.Is(err, os.ErrNotExist) {
+			return nil, err
 		}
-		paths, _ := filepath.Glob(filepath.Join(dir, "0*"))
+		names, err := os.ReadDir(dir)
+		if err != nil {
+			return nil, err
+		}
+		var paths []string
+		for _, name := range names {
+			if name.Name()[0] == '0' {
+				paths = append(paths, filepath.Join(dir, name.Name()))
+			}
+		}
 		s.reopened = len(paths) > 0
 		if m != trustsNewName || len(paths) < 2 {
 			if err := syncPath(dir); err != nil {

@@ -15,40 +15,26 @@ import (
 // elsewhere, and then a new process finds the later state in the original directory, or it
 // loses data, which the parts report.
 func (k *crashKit) outOfSight() (why string) {
-	early := append(openingPlan(), appending(3, 100), crashStep{Kind: stepOpen})
-	job := k.plannedJob(early, crashPlan{{Kind: stepTerm}, {Kind: stepVote}, appending(3, 100)})
-	job.Exit = true
+	sim, g := &simulation{k: k}, newGenerator(k.seed, nil)
+	defer sim.kill()
+	write := []step{g.draw(stepVote), {kind: stepAppend, count: 3, size: 100}}
+	r := sim.begin(progress{model: newModel()}, crashfs.NewDisk())
 	var complete, elsewhere bool
-	_ = k.session(func(s *crashSession) error { // the parts report what fails here
-		disk, acked := job.disk(), 0
-		var copied *crashfs.Image
-		_, _ = s.order(disk, job.crashOrder, func(n crashReport) bool {
-			if n.Event == crashAcks {
-				if acked++; acked == len(early) {
-					copied = disk.Image()
-				}
-			}
-			return false
-		})
-		if acked < job.Ops {
-			return nil
-		}
-		has := func(disk *crashfs.Disk, ops int) bool {
-			want, _, _ := crashStates(job.at(ops, ops))
-			report, err := s.order(disk, crashOrder{Want: want.String()}, func(crashReport) bool { return false })
-			return err == nil && report.Err == ""
-		}
-		elsewhere = has(disk, job.Ops)
-		complete = has(copied.Disk(crashfs.Everything), len(early))
-		return nil
-	})
+	if r.do(append(write, step{kind: stepClose}, step{kind: stepOpen})...) == nil { // the parts report what fails here
+		copied := checkpoint{r.progress.clone(), sim.disk.Image()}
+		elsewhere = r.do(append(write, step{kind: stepKill}, step{kind: stepOpen})...) == nil
+		sim.kill()
+		_, err := trial{from: copied, steps: []step{{kind: stepCut, loss: loseNothing}, {kind: stepOpen}}}.run(sim)
+		complete = err == nil
+	}
+	refused := k.mount.Refused()
 	switch {
 	case complete:
 		return ""
 	case elsewhere:
 		return "the store depends on data outside the directory that Open gets, as on a server, which a simulated power cut does not reach"
-	case k.refused != "":
-		return lacking + k.refused
+	case refused != "":
+		return lacking + refused
 	}
 	return ""
 }
@@ -58,12 +44,13 @@ const lacking = "the simulated disk does not support "
 // withoutUnsupported turns the failures that are the simulated disk's fault into a reason
 // why the part was not checked. A store that does without a refused feature is checked as usual.
 func (k *crashKit) withoutUnsupported(p CrashPart) CrashPart {
-	p.Failures = slices.DeleteFunc(p.Failures, func(err error) bool {
+	refused := k.mount.Refused()
+	p.Failures = slices.DeleteFunc(slices.Clone(p.Failures), func(err error) bool {
 		text := err.Error()
 		unsupported := strings.Contains(text, syscall.ENOTSUP.Error()) || strings.Contains(text, syscall.ENOSYS.Error())
 		switch {
-		case k.refused != "" && (unsupported || strings.Contains(text, onHealthyDisk)):
-			p.NotChecked = lacking + k.refused
+		case refused != "" && (unsupported || !strings.Contains(text, "a power cut")):
+			p.NotChecked = lacking + refused
 		case unsupported:
 			p.NotChecked = lacking + "an operation: " + bestFailure([]error{err})
 		default:

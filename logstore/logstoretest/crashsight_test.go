@@ -1,4 +1,4 @@
-//go:build long
+//go:build long && unix
 
 package logstoretest
 
@@ -62,8 +62,8 @@ func TestCrashOutOfSight(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			k := startCrash(t, tc.open)
-			k.cutCount, k.seed = 20, 1
-			got := k.survey(k.crashParts()[:1])[0]
+			k.cutCount, k.seed, k.large, k.shrinkTime = 10, 1, false, 0
+			got := k.survey(k.faults, cutsPart)[0]
 			if broken := tc.why == ""; len(got.Failures) > 0 != broken || (got.NotChecked == "") != broken || !strings.Contains(got.NotChecked, tc.why) {
 				t.Errorf("got %d failures, and not checked because %q; want %q", len(got.Failures), got.NotChecked, tc.why)
 			}

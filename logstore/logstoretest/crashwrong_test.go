@@ -1,4 +1,4 @@
-//go:build long
+//go:build long && unix
 
 package logstoretest
 
@@ -9,22 +9,23 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
-	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
 )
 
 // TestCrash is the control: the kit reports nothing for a correct store.
 func TestCrash(t *testing.T) {
-	t.Setenv(CrashCutsEnv, cmp.Or(os.Getenv(CrashCutsEnv), "30")) // a large diary opens slowly
+	t.Setenv(CrashCutsEnv, cmp.Or(os.Getenv(CrashCutsEnv), "10")) // a large diary opens slowly
 	Crash(t, openDiary(honest), AtomicVote, FailStop, SafeRestart)
 }
 
@@ -33,109 +34,100 @@ func TestCrashDamage(t *testing.T) {
 	CrashDamage(t, openDiary(opensOnlyWhole))
 }
 
-// TestCrashCatches runs each part of the kit against faulty stores.
+// findings returns what the kit finds with a workload, or else with short logs, in one text for each part.
+func findings(t *testing.T, open logstore.Opener, w workload) map[string]string {
+	t.Helper()
+	k := startCrash(t, open, AtomicVote, FailStop, SafeRestart)
+	k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 60, crashNumber(t, CrashSeedEnv, 1), false, 0, 4
+	check := k.faults
+	if w != nil {
+		check = func() {
+			e := &explorer{k: k, trials: &simulation{k: k}, common: make(map[string]bool), tried: make(map[string]int)}
+			defer e.trials.kill()
+			e.explore(w, k.seed, fullCuts*bytesPerCut)
+		}
+	}
+	found := make(map[string]string)
+	for _, p := range k.survey(check, k.faultParts()...) {
+		if len(p.Failures) > 0 {
+			found[p.Name] = errors.Join(p.Failures...).Error()
+		}
+	}
+	return found
+}
+
 func TestCrashCatches(t *testing.T) {
+	pieces := batches(256 << 10)
 	for _, tc := range []struct {
-		mistake crashMistake
-		part    func(*crashKit) []error
-		says    string
+		mistake    crashMistake
+		workload   workload
+		part, says string
 	}{
-		{neverSyncs, (*crashKit).cuts, "is lost"},
-		{neverSyncsItsName, (*crashKit).cuts, "is lost"},
-		{syncsLate, (*crashKit).cuts, "is lost"},
-		{deletesInPieces, (*crashKit).cuts, "not found"},
-		{tearsVotes, (*crashKit).cuts, "vote: got term"},
-		{keepsItsTail, (*crashKit).tornWrites, "more writes and a reopen"},
-		{opensOnlyWhole, (*crashKit).tornWrites, "failed to open"},
-		{recoversLoosely, (*crashKit).tornWrites, "second cut"},
-		{ignoresErrors, (*crashKit).diskErrors, "is lost"},
-		{ignoresDirErrors, (*crashKit).diskErrors, "misses a directory sync"},
-		{triesAgain, (*crashKit).diskErrors, "is lost"},
-		{trustsCache, (*crashKit).cuts, "fix: in Open"},
-		{onlySyncsCache, (*crashKit).diskErrors, "fix: in Open"},
-		{goesOn, (*crashKit).diskErrors, "later accepted"},
-		{exitsClean, (*crashKit).fullDisk, "unexpectedly with code 0"},
-		{syncsFirstPiece, (*crashKit).largeBatches, "is lost"},
-		{syncsFullPieces, (*crashKit).largeBatches, "is lost"},
-		{syncsLastPiece, (*crashKit).largeBatches, "is lost"},
-		{ignoresFirstPiece, (*crashKit).largeBatches, "EIO at"},
-		{ignoresLastPiece, (*crashKit).largeBatches, "EIO at"},
-		{splitsDeletions, (*crashKit).largeBatches, "not found"},
-		// A correct diary mistakes damage for the end of the file.
-		{honest, (*crashKit).flippedBits, "is lost"},
+		{neverSyncs, nil, "", "unsynced writes to diary"},
+		{neverSyncsItsName, nil, "", "misses a directory sync for diary, which ext4 hides"},
+		{syncsLate, nil, "", "unsynced writes to diary"},
+		{deletesInPieces, nil, "", "has a hole"},
+		{tearsVotes, nil, votePart, "the candidate of the old one"},
+		{keepsItsTail, nil, "", "is lost"},
+		{opensOnlyWhole, nil, "", failedToOpen},
+		{panicsIfTorn, nil, "", failedToOpen},
+		{recoversLoosely, nil, "", "is lost"},
+		{ignoresErrors, nil, "", "is lost"},
+		{ignoresDirErrors, nil, errorsPart, "misses a directory sync"},
+		{triesAgain, nil, "", "is lost"},
+		{trustsCache, nil, restartPart, "fix: in Open"},
+		{onlySyncsCache, nil, restartPart, "fix: in Open"},
+		{goesOn, nil, failStopPart, "accepts a write after one has failed"},
+		{writesBehindError, nil, "", "is lost"},
+		{ignoresShortWrite, nil, "", "with a short write"},
+		{ignoresReadError, nil, errorsPart, "read 1 (diary)"},
+		{rewritesInClose, nil, "", ": close, "},
+		{exitsClean, nil, "", "unexpectedly with code 0"},
+		{syncsFirstPiece, pieces, "", "is lost"},
+		{syncsFullPieces, pieces, "", "is lost"},
+		{syncsLastPiece, pieces, cutsPart, "is lost"},
+		{ignoresFirstPiece, pieces, "", "is lost"},
+		{ignoresLastPiece, pieces, "", "is lost"},
+		{splitsDeletions, pieces, "", "has a hole"},
 	} {
 		t.Run(string(tc.mistake), func(t *testing.T) {
 			t.Parallel()
-			k := startCrash(t, openDiary(tc.mistake), AtomicVote, FailStop, SafeRestart)
-			k.cutCount = 60
-			k.seed = 1 // exposes every mistake; a diary is deterministic
-			failures := tc.part(k)
-			for _, err := range failures {
-				if strings.Contains(err.Error(), tc.says) {
-					return
-				}
+			found := findings(t, openDiary(tc.mistake), tc.workload)
+			if tc.part == "" {
+				found[""] = fmt.Sprint(found)
+			} else if len(found) > 1 && (isAdvice(tc.part) || tc.part == restartPart) {
+				t.Errorf("got %v, want a broken promise to fail only its own part", found)
 			}
-			t.Errorf("got %d failures of %d, none of which says %q", len(failures), k.made, tc.says)
-			for i, err := range failures {
-				if i < shownFailures {
-					t.Log(err)
-				}
+			if !strings.Contains(found[tc.part], tc.says) {
+				t.Errorf("got %v, want %q in the part %q", found, tc.says, tc.part)
 			}
 		})
 	}
 }
 
-// In a scorecard, a store that breaks one promise fails only the part of that name.
-func TestScorecardSeparatesPromises(t *testing.T) {
-	for mistake, want := range map[crashMistake]string{honest: "", onlySyncsCache: restartPart, goesOn: failStopPart, tearsVotes: votePart} {
-		t.Run(string(mistake), func(t *testing.T) {
-			t.Parallel()
-			k := startCrash(t, openDiary(mistake))
-			k.cutCount, k.seed = 10, 1
-			for _, p := range k.surveyWithRestarts(append(k.crashParts(), k.promiseParts()...)) {
-				if p.Checks == 0 || len(p.Failures) > 0 != (p.Name == want) {
-					t.Errorf("%s: got %v in %d checks, want failures only in %q", p.Name, p.Failures, p.Checks, want)
-				}
-			}
-		})
+// A diary mistakes damage for the end of its file.
+func TestCrashDamageCatches(t *testing.T) {
+	k := startCrash(t, openDiary(honest))
+	k.cutCount, k.seed = 10, 1
+	if got := k.survey(k.flippedBits, damagePart)[0]; !strings.Contains(fmt.Sprint(got.Failures), "is lost") {
+		t.Errorf("got %+v, want a loss", got)
+	}
+}
+
+func TestCrashFailureIsShrunk(t *testing.T) {
+	k := startCrash(t, openDiary(deletesInPieces))
+	k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 40, 1, false, time.Hour, 1
+	got := fmt.Sprint(k.survey(k.faults, k.faultParts()...))
+	if n := strings.Count(got, stepPrefix); n == 0 || n > 8 {
+		t.Errorf("got %s, want a failure with up to eight steps", got)
 	}
 }
 
 func TestCrashSaysThatNoFileChanged(t *testing.T) {
 	k := startCrash(t, openDiary(honest))
 	k.cutCount = 2
-	if got := k.check(crashPart{filesPart, k.fileChanges}); len(got.Failures) > 0 || !strings.Contains(got.Note, "no new file within 2 MiB") {
+	if got := k.survey(k.faults, cutsPart)[0]; len(got.Failures) > 0 || !strings.Contains(got.Note, "no new file within 2 MiB") {
 		t.Errorf("got %+v, want a note and no failure", got)
-	}
-}
-
-// Every failure of a store with one missing sync is traced to that sync.
-func TestCrashCauses(t *testing.T) {
-	for mistake, want := range map[crashMistake]string{
-		neverSyncsItsName: causeHiddenName,
-		syncsLate:         causeData,
-	} {
-		t.Run(string(mistake), func(t *testing.T) {
-			t.Parallel()
-			k := startCrash(t, openDiary(mistake))
-			k.cutCount, k.seed = 20, 1
-			failures := append(k.cuts(), k.fullDisk()...)
-			got := causesOf(failures)
-			if want := []Cause{{want, []string{"diary"}, len(failures)}}; !reflect.DeepEqual(got, want) {
-				t.Errorf("got causes %#v, want %#v", got, want)
-			}
-		})
-	}
-}
-
-// A store that panics while it opens has failed to open. That is no loss of data.
-func TestCrashCauseOfPanic(t *testing.T) {
-	k := startCrash(t, openDiary(panicsIfTorn))
-	k.cutCount, k.seed = 5, 1
-	failures := k.tornWrites()
-	got := causesOf(failures)
-	if len(got) != 1 || got[0].Kind != causeOpen {
-		t.Errorf("got causes %#v, want only %q", got, causeOpen)
 	}
 }
 
@@ -157,6 +149,10 @@ const (
 	trustsCache       crashMistake = "does not sync what it finds"
 	onlySyncsCache    crashMistake = "syncs what it finds without writing it again"
 	goesOn            crashMistake = "writes on after an error"
+	writesBehindError crashMistake = "writes on behind a record that the full disk cut short"
+	rewritesInClose   crashMistake = "empties its file in Close, and writes it again"
+	ignoresShortWrite crashMistake = "does not look at the count of a write"
+	ignoresReadError  crashMistake = "takes a failed read for the end of its file"
 	recoversLoosely   crashMistake = "does not sync any more once it has found a torn record"
 	tearsVotes        crashMistake = "writes a vote in two records"
 	syncsFirstPiece   crashMistake = "writes a batch in pieces of 256 entries, and syncs only the first"
@@ -221,7 +217,7 @@ const diaryHeader = 8
 
 func (d *diary) readAll() error {
 	all, err := os.ReadFile(d.file.Name())
-	if err != nil {
+	if err != nil && d.mistake != ignoresReadError {
 		return err
 	}
 	if err := d.rewrite(all); err != nil {
@@ -285,7 +281,7 @@ func (d *diary) apply(r diaryRecord) {
 func (d *diary) add(r diaryRecord) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.wrong != nil && d.mistake != goesOn {
+	if d.wrong != nil && d.mistake != goesOn && (d.mistake != writesBehindError || !errors.Is(d.wrong, syscall.ENOSPC)) {
 		return d.wrong
 	}
 	if d.wrong = d.append(r); d.wrong != nil {
@@ -311,7 +307,15 @@ func (d *diary) append(r diaryRecord) error {
 			return err
 		}
 	}
-	if _, err := d.file.WriteAt(record, d.end); err != nil {
+	if d.mistake == ignoresShortWrite {
+		_, err = syscall.Pwrite(int(d.file.Fd()), record, d.end)
+	} else {
+		_, err = d.file.WriteAt(record, d.end)
+	}
+	if err != nil {
+		if d.mistake == writesBehindError {
+			d.end, _ = d.file.Seek(0, io.SeekEnd)
+		}
 		return err
 	}
 	if err := d.sync(); err != nil {
@@ -392,6 +396,9 @@ func (d *diary) DeleteRange(low, high uint64) error {
 		return d.add(diaryRecord{Low: low, High: high})
 	}
 	for i := low; i <= high; i += piece {
+		if piece == 1 && d.GetLog(i, new(raft.Log)) != nil {
+			continue // it lies in a gap
+		}
 		if err := d.add(diaryRecord{Low: i, High: min(i+piece-1, high)}); err != nil {
 			return err
 		}
@@ -401,8 +408,8 @@ func (d *diary) DeleteRange(low, high uint64) error {
 
 func (d *diary) Set(key, value []byte) error {
 	keys := map[string][]byte{string(key): value}
-	if string(key) == string(crashVoteCand) && d.term != nil {
-		keys[string(crashVoteTerm)] = d.term
+	if string(key) == voteCand && d.term != nil {
+		keys[voteTerm] = d.term
 		d.term = nil
 	}
 	return d.add(diaryRecord{Keys: keys})
@@ -410,7 +417,7 @@ func (d *diary) Set(key, value []byte) error {
 
 func (d *diary) SetUint64(key []byte, value uint64) error {
 	number := binary.BigEndian.AppendUint64(nil, value)
-	if string(key) == string(crashVoteTerm) && d.mistake != tearsVotes {
+	if string(key) == voteTerm && d.mistake != tearsVotes {
 		d.term = number
 		return nil
 	}
@@ -435,28 +442,10 @@ func (d *diary) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(value), nil
 }
 
-func (d *diary) Close() error { return d.file.Close() }
-
-// What a store leaks when it fails to open must not add up in one process.
-func TestCrashReplacesChildAfterFailures(t *testing.T) {
-	opens := 0 // in this process
-	k := startCrash(t, func(dir string, o logstore.Options) (logstore.Store, error) {
-		if strings.HasPrefix(filepath.Base(dir), "disk") { // on the simulated disk
-			opens++
-			return nil, fmt.Errorf("leak %d", opens)
-		}
-		return openDiary(honest)(dir, o)
-	})
-	err := k.session(func(s *crashSession) error {
-		for i := range 3 * failsPerChild {
-			report, err := s.order(crashfs.NewDisk(), crashOrder{Want: "any"}, func(crashReport) bool { return false })
-			if want := fmt.Sprint("leak ", i%failsPerChild+1); err != nil || !strings.Contains(report.Err, want) {
-				t.Errorf("order %d: got %q, %v, want %q", i, report.Err, err, want)
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
+func (d *diary) Close() error {
+	if d.mistake == rewritesInClose {
+		all, err := os.ReadFile(d.file.Name())
+		return errors.Join(err, d.file.Truncate(0), d.rewrite(all), d.file.Close())
 	}
+	return d.file.Close()
 }

@@ -14,6 +14,12 @@
 // power loss for a durable store, and [CrashDamage] corrupts its files. [Bench] benchmarks
 // one store, and [BenchCompare] several side by side.
 //
+// Fixed rules cover the plain cases, and teach what Raft expects. The rules named random, and
+// Crash, generate their steps from a seed, and compare the store with a model. workload.go
+// draws the steps, plan.go turns them into Raft's calls, calls.go makes those, model.go judges the
+// results, and run.go ties these together. crashexplore.go chooses the faults, and
+// crashdisk.go injects them.
+//
 // Every rule is backed by a deliberately faulty store, in this package's tests, that
 // passes all earlier rules and fails this one.
 //

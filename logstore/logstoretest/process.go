@@ -58,14 +58,14 @@ func (p *crashProcess) receive(limit time.Duration) (crashReport, error) {
 	return report, fmt.Errorf("%w: %w", errCrashDeath, err)
 }
 
-// execute runs an order that has a single report, and returns that report.
+// execute runs an order, and returns its report.
 func (p *crashProcess) execute(o crashOrder) (crashReport, error) {
 	_ = p.Send(o) // fails if the child has died; receive reports the cause
-	report, err := p.receive(o.Limit)
-	if err == nil {
-		_ = p.Send(crashAnswer{}) // a failure shows in the next call
+	for {
+		if report, err := p.receive(o.Limit); err != nil || !report.Alive {
+			return report, err
+		}
 	}
-	return report, err
 }
 
 // end waits for the child to exit.
@@ -88,7 +88,7 @@ type childPool struct{ idle kit.Pool[crashProcess] }
 // Where child processes are unavailable, it checks in-process using open.
 func (c *childPool) check(l kit.Launch, open logstore.Opener, o crashOrder) error {
 	if !kit.CanUseChildren() {
-		return checkOrdered(open, o)
+		return checkOrdered(open, o, func() {})
 	}
 	p := c.idle.Take()
 	if p == nil {
@@ -123,8 +123,8 @@ func (c *childPool) close() (err error) {
 	return err
 }
 
-// checkOrdered checks the rule that o names.
-func checkOrdered(open logstore.Opener, o crashOrder) error {
+// checkOrdered checks the rule that o names. A long rule calls alive as it progresses.
+func checkOrdered(open logstore.Opener, o crashOrder, alive func()) error {
 	rules := Rules()
 	i := slices.IndexFunc(rules, func(r Rule) bool { return r.Name == o.Rule })
 	if i < 0 {
@@ -137,5 +137,5 @@ func checkOrdered(open logstore.Opener, o crashOrder) error {
 	if o.Batch > 0 {
 		r.check = func(l *lab) error { return manyFiles(l, o.Batch) }
 	}
-	return r.checkWithin(open, o.Dir, o.Volatile, o.Limit/4)
+	return r.checkIn(&lab{open: open, dir: o.Dir, volatile: o.Volatile, patience: o.Limit / 4, seed: o.Seed, shrinkTime: shrinkTime, alive: alive})
 }

@@ -25,6 +25,9 @@ type Rule struct {
 	// Description describes the rule.
 	Description string
 
+	// Reason says in whole sentences why the rule exists, where that is not obvious.
+	Reason string
+
 	// Source is where the rule comes from, as file:function. A bare file name refers to
 	// hashicorp/raft v1.7.3, where that function misbehaves if a store breaks the rule, or
 	// that interface documents it. The other rules are advice: they refer to this module
@@ -45,7 +48,7 @@ type Rule struct {
 func Rules() []Rule {
 	return slices.Concat(
 		logRules(), fieldRules(), gapRules(), optionalRules(), deleteRules(), reappendRules(), stableRules(),
-		bufferRules(), closeRules(), openRules(), readOnlyRules(), concurrencyRules(), largeRules())
+		bufferRules(), closeRules(), openRules(), readOnlyRules(), largeRules(), randomRules())
 }
 
 // RequiredByRaft reports whether hashicorp/raft depends on the rule. The other rules are advice,
@@ -56,19 +59,19 @@ func (r Rule) RequiredByRaft() bool { return !strings.HasPrefix(r.Source, "logst
 // empty, and the store may use it freely; the store is closed afterwards. A volatile
 // store is never reopened. A panic in the store is returned as an error.
 func (r Rule) Check(open logstore.Opener, dir string, volatile bool) error {
-	return r.checkWithin(open, dir, volatile, patience)
+	return r.checkIn(&lab{open: open, dir: dir, volatile: volatile, patience: patience, seed: 1, shrinkTime: shrinkTime, alive: func() {}})
 }
 
-func (r Rule) checkWithin(open logstore.Opener, dir string, volatile bool, patience time.Duration) (err error) {
+func (r Rule) checkIn(l *lab) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = panicError(p)
 		}
 	}()
-	if r.Durable && volatile {
+	if r.Durable && l.volatile {
 		return nil
 	}
-	return r.check(&lab{open: open, dir: dir, volatile: volatile, patience: patience})
+	return r.check(l)
 }
 
 func panicError(p any) error {
@@ -80,10 +83,13 @@ const patience = 2 * time.Minute
 
 // lab is the environment of one check: an opener and its own directory.
 type lab struct {
-	open     logstore.Opener
-	dir      string
-	volatile bool
-	patience time.Duration
+	open       logstore.Opener
+	dir        string
+	volatile   bool
+	patience   time.Duration
+	seed       uint64 // of the random rules
+	shrinkTime time.Duration
+	alive      func() // shows that the store does not hang
 
 	// previous is the store that was closed last. Holding on to it keeps the garbage
 	// collector from releasing a lock that Close has left behind.
@@ -193,7 +199,7 @@ type Options struct {
 func RunWith(t *testing.T, open logstore.Opener, o Options) {
 	t.Helper()
 	child, limit := os.Getenv(crashChildEnv), kit.RuleLimit(t, RuleLimitEnv, patience)
-	children := &childPool{}
+	seed, children := crashNumber(t, CrashSeedEnv, 1), &childPool{}
 	t.Cleanup(func() {
 		if err := children.close(); err != nil {
 			t.Error(err)
@@ -216,7 +222,7 @@ func RunWith(t *testing.T, open logstore.Opener, o Options) {
 			if stopped.Load() {
 				t.Skip(unchecked)
 			}
-			err := children.check(kit.LaunchTest(t.Name()), open, crashOrder{Rule: r.Name, Dir: t.TempDir(), Volatile: o.Volatile, Limit: limit})
+			err := children.check(kit.LaunchTest(t.Name()), open, crashOrder{Rule: r.Name, Dir: t.TempDir(), Seed: seed, Volatile: o.Volatile, Limit: limit})
 			switch {
 			case err == nil:
 			case r.stops(err):

@@ -11,11 +11,11 @@ import (
 
 func bufferRules() []Rule {
 	return []Rule{
-		{Name: "entry-not-changed", Description: "storing an entry does not modify it, because Raft passes it on to the state machine", Source: "raft.go:dispatchLogs", check: entryNotChanged},
+		{Name: "entry-not-changed", Description: "storing an entry does not modify it, because Raft passes it on to the state machine", Reason: "Followers get the same entry too.", Source: "raft.go:dispatchLogs", check: entryNotChanged},
 		{Name: "entry-not-kept", Description: "the store does not retain the buffers of a stored entry", Source: "logstore/logstore.go:Store", check: entryNotKept},
 		{Name: "entries-distinct", Description: "entries read into different variables share no buffers", Source: "replication.go:setNewLogs", check: entriesDistinct},
 		{Name: "entry-not-reused", Description: "GetLog does not overwrite the buffers of the variable that it reads into", Source: promised, check: entryNotReused},
-		{Name: "entry-not-lent", Description: "the caller may modify the buffers that GetLog returns", Source: "logstore/logstore.go:Store", check: entryNotLent},
+		{Name: "entry-not-lent", Description: "the caller may modify the buffers that GetLog returns", Reason: "Callers keep the results, and may modify them.", Source: "logstore/logstore.go:Store", check: entryNotLent},
 		{Name: "value-not-kept", Description: "the store does not retain the buffers passed to Set", Source: "logstore/logstore.go:Store", check: valueNotKept},
 		{Name: "value-not-lent", Description: "the caller may modify the buffer that Get returns", Source: "logstore/logstore.go:Store", check: valueNotLent},
 	}

@@ -2,7 +2,6 @@ package logstoretest
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 
@@ -22,17 +21,11 @@ func deleteRules() []Rule {
 		{Name: "delete-prefix", Description: "DeleteRange of a prefix includes both bounds", Source: documented, check: deleting(1, 4, 5, 10)},
 		{Name: "delete-suffix", Description: "DeleteRange of a suffix includes both bounds", Source: diverges, check: deleting(8, 10, 1, 7)},
 		{Name: "delete-all", Description: "DeleteRange of the whole log leaves the store empty", Source: "snapshot.go:removeOldLogs", check: deleting(1, 10, 1, 0)},
-		{Name: "delete-first", Description: "DeleteRange can delete only the first entry", Source: documented, check: deleting(1, 1, 2, 10)},
-		{Name: "delete-last", Description: "DeleteRange can delete only the last entry", Source: diverges, check: deleting(10, 10, 1, 9)},
 		{Name: "delete-below", Description: "DeleteRange may start before the first entry", Source: "logstore/logstore.go:Store", check: deleting(0, 4, 5, 10)},
-		{Name: "delete-above", Description: "DeleteRange may end after the last entry, as it does on a follower after a failed append", Source: diverges, check: deleting(8, 12, 1, 7)},
+		{Name: "delete-above", Description: "DeleteRange may end after the last entry, as it does on a follower after a failed append", Reason: "Raft's bounds can lie outside the log. Ignore the indexes that do not exist.", Source: diverges, check: deleting(8, 12, 1, 7)},
 		{Name: "delete-every-index", Description: "DeleteRange from 0 to the maximum uint64 leaves the store empty", Source: "logstore/logstore.go:Store", check: deleting(0, math.MaxUint64, 1, 0)},
 		{Name: "delete-absent", Description: "DeleteRange of missing entries succeeds and changes nothing", Source: promised, check: deleting(11, 20, 1, 10)},
 		{Name: "delete-inverted", Description: "DeleteRange with reversed bounds changes nothing", Source: "logstore/logstore.go:Store", check: deletingInverted},
-		{Name: "delete-prefix-across", Description: "a prefix is deleted exactly, even if it spans segments, blocks or pages", Source: documented, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(1, 77) }, 78, 160)},
-		{Name: "delete-suffix-across", Description: "a suffix is deleted exactly, even if it spans segments, blocks or pages", Source: diverges, check: cutAcross(func(s logstore.Store) error { return s.DeleteRange(78, 160) }, 1, 77)},
-		{Name: "delete-large", Description: "DeleteRange of thousands of entries deletes all of them", Source: documented, check: deleteLarge},
-		{Name: "delete-stepwise", Description: "repeatedly truncating both ends leaves the middle intact", Source: documented, check: deleteStepwise},
 	}
 }
 
@@ -122,79 +115,16 @@ func storingInBatches(logs []*raft.Log) func(logstore.Store) error {
 	}
 }
 
-// cutAcross cuts a long log, and expects the range [from, to] to remain.
-func cutAcross(cut func(logstore.Store) error, from, to uint64) func(*lab) error {
-	return func(l *lab) error {
-		logs := longLog()
-		return l.lasting(
-			func(s logstore.Store) error {
-				if err := storingInBatches(logs)(s); err != nil {
-					return err
-				}
-				return cut(s)
-			},
-			func(s logstore.Store) error { return remains(s, logs, from, to) })
-	}
-}
-
-func deleteLarge(l *lab) error {
-	const n = 6000
-	return l.lasting(
-		func(s logstore.Store) error {
-			for i := uint64(1); i <= n; i += 500 {
-				if err := s.StoreLogs(entries(i, i+499, 1)); err != nil {
-					return err
-				}
-			}
-			return errors.Join(s.DeleteRange(1, n/2), s.DeleteRange(n-9, n))
-		},
-		func(s logstore.Store) error {
-			return remains(s, entries(1, n, 1), n/2+1, n-10)
-		})
-}
-
-func deleteStepwise(l *lab) error {
-	return l.lasting(
-		func(s logstore.Store) error {
-			if err := s.StoreLogs(entries(1, 40, 1)); err != nil {
-				return err
-			}
-			for i := uint64(1); i <= 15; i++ {
-				if err := errors.Join(s.DeleteRange(i, i), s.DeleteRange(41-i, 41-i)); err != nil {
-					return fmt.Errorf("step %d: %w", i, err)
-				}
-			}
-			return nil
-		},
-		having(entries(16, 25, 1)...))
-}
-
 // reappendRules cover appending to a log after part of it was removed.
 func reappendRules() []Rule {
 	const diverges, snapshot = "raft.go:appendEntries", "raft.go:installSnapshot"
 	return []Rule{
-		{Name: "append-after-prefix", Description: "appends continue at the end after a prefix is deleted, with or without reopening", Source: diverges, check: appendAfterPrefix},
 		{Name: "prefix-unreadable", Description: "entries deleted from the head of the log can no longer be read", Source: promised, check: prefixUnreadable},
-		{Name: "overwrite", Description: "entries stored after a suffix is deleted replace the old ones", Source: diverges, check: overwrite(12)},
-		{Name: "overwrite-shorter", Description: "deleted entries do not reappear after a shorter suffix replaces them", Source: diverges, check: overwrite(8)},
+		{Name: "overwrite", Description: "entries stored after a suffix is deleted replace the old ones", Reason: "A replaced entry that comes back makes the nodes diverge.", Source: diverges, check: overwrite(12)},
 		{Name: "overwrite-reopened", Description: "a suffix can be replaced after reopening", Source: diverges, check: overwriteReopened},
-		{Name: "overwrite-often", Description: "successive leaders can each replace the suffix", Source: diverges, check: overwriteOften},
-		{Name: "restart-same", Description: "an emptied log can restart at its original first index", Source: diverges, check: restartAt(100)},
 		{Name: "restart-above", Description: "an emptied log can restart at a higher index, as it does after a snapshot", Source: snapshot, check: restartAt(5000)},
-		{Name: "restart-reopened", Description: "an emptied log can restart at a higher index after reopening", Source: snapshot, check: restartReopened},
 		{Name: "restart-below", Description: "an emptied log can restart at a lower index", Source: promised, check: restartBelow},
 	}
-}
-
-func appendAfterPrefix(l *lab) error {
-	return l.steps(
-		func(s logstore.Store) error {
-			return errors.Join(s.StoreLogs(entries(1, 10, 1)), s.DeleteRange(1, 4), s.StoreLogs(entries(11, 12, 1)), has(s, entries(5, 12, 1)...))
-		},
-		func(s logstore.Store) error {
-			return errors.Join(s.StoreLogs(entries(13, 14, 1)), has(s, entries(5, 14, 1)...))
-		},
-		having(entries(5, 14, 1)...))
 }
 
 func overwrite(last uint64) func(*lab) error {
@@ -224,23 +154,6 @@ func overwriteReopened(l *lab) error {
 		having(slices.Concat(entries(1, 5, 1), entries(6, 8, 2))...))
 }
 
-func overwriteOften(l *lab) error {
-	const leaders = 12
-	return l.lasting(
-		func(s logstore.Store) error {
-			if err := s.StoreLogs(entries(1, 10, 1)); err != nil {
-				return err
-			}
-			for term := uint64(2); term <= leaders; term++ {
-				if err := errors.Join(s.DeleteRange(6, 10), s.StoreLogs(entries(6, 10, term))); err != nil {
-					return fmt.Errorf("term %d: %w", term, err)
-				}
-			}
-			return nil
-		},
-		having(slices.Concat(entries(1, 5, 1), entries(6, 10, leaders))...))
-}
-
 func restartAt(index uint64) func(*lab) error {
 	return func(l *lab) error {
 		return l.lasting(
@@ -264,13 +177,4 @@ func restartBelow(l *lab) error {
 		func(s logstore.Store) error { return s.DeleteRange(50, 53) },
 		storing(entries(3, 4, 3)...),
 		having(entries(3, 4, 3)...))
-}
-
-func restartReopened(l *lab) error {
-	return l.steps(
-		func(s logstore.Store) error {
-			return errors.Join(s.StoreLogs(entries(100, 110, 1)), s.DeleteRange(100, 110))
-		},
-		func(s logstore.Store) error { return errors.Join(has(s), s.StoreLogs(entries(7000, 7003, 2))) },
-		having(entries(7000, 7003, 2)...))
 }

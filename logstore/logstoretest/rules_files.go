@@ -13,9 +13,10 @@ import (
 const (
 	filesRule = "many-files"
 
-	// filesBatch is the number of entries in a batch of the rule, which suits files of up to
-	// 5 MiB. The crash kit checks a store with larger files, in batches of up to maxFilesBatch.
+	// filesBatch is the number of entries in a batch of the rule, which suits files of about
+	// filesSize or less. The crash kit checks a store with larger files, in batches of up to maxFilesBatch.
 	filesBatch    = 64
+	filesSize     = 4 << 20
 	maxFilesBatch = 1024
 
 	filesEntrySize = 4 << 10

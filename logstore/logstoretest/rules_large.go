@@ -17,46 +17,17 @@ import (
 
 func largeRules() []Rule {
 	return []Rule{
-		{Name: "batch-large", Description: "a batch of 4,096 entries or 16 MiB, the most that a keyval node writes, can be read back", Source: "raft.go:appendEntries", Large: true, check: keepsLargeBatches},
 		{
 			Name: filesRule, Description: "a log that spans a dozen files can be read back after deletions at both ends and more appends", Source: "api.go:NewRaft",
+			Reason:  "A store may read its tenth file before its second, or reuse a file without clearing it.",
 			Durable: true, Large: true, check: func(l *lab) error { return manyFiles(l, filesBatch) },
 		},
-		{Name: "many", Description: "a log of 100,000 entries can be read back", Source: "replication.go:setNewLogs", Large: true, check: many(0)},
+		{Name: "many", Description: "a log of 100,000 entries can be read back", Reason: "A node that catches up reaches this size.", Source: "replication.go:setNewLogs", Large: true, check: many(0)},
 		{Name: "many-cut", Description: "a log of 100,000 entries can be compacted to its last entries", Source: "snapshot.go:compactLogsWithTrailing", Large: true, check: many(90_123)},
 		{Name: "entry-largest", Description: "an entry of up to 50 MiB can be read back, unless StoreLog refuses it", Source: "api.go:ApplyLog", Large: true, check: keepsLargest},
-		{Name: limitRule, Description: "an entry of 50 MiB, the largest that a keyval node writes, is accepted", Source: promised, Large: true, check: acceptsLargest},
-		{Name: "space", Description: "the disk space of deleted entries is freed or reused", Source: promised, Large: true, check: spaceGivenBack},
+		{Name: limitRule, Description: "an entry of 50 MiB, the largest that a keyval node writes, is accepted", Reason: "An entry has about the size of its request, which can reach 4 MiB by default, and 48 MiB if max_value_bytes is raised. A node exits if its store refuses one. If you have a lower limit, return an error; the kit then reports the limit.", Source: promised, Large: true, check: acceptsLargest},
+		{Name: "space", Description: "the disk space of deleted entries is freed or reused", Reason: "A node appends forever. The kit writes 256 MiB, deletes nearly all of it, and expects at least a quarter back.", Source: promised, Large: true, check: spaceGivenBack},
 	}
-}
-
-// The limits of the batch that a keyval follower stores, which is a request of its leader.
-const (
-	maxBatchEntries = 4096
-	maxBatchBytes   = 16 << 20
-	entryOverhead   = 100 // what a node counts for an entry besides its data
-
-	// unevenBatch is a prime, so a store that splits the batch is left with a shorter piece.
-	unevenBatch = 4093
-)
-
-func keepsLargeBatches(l *lab) error {
-	var all []*raft.Log
-	return l.lasting(
-		func(s logstore.Store) error {
-			for _, b := range []struct{ count, bytes int }{{maxBatchEntries, maxBatchBytes}, {unevenBatch, 1 << 20}, {61, maxBatchBytes}} {
-				size := b.bytes/b.count - entryOverhead
-				for range b.count {
-					index := len(all) + 1
-					all = append(all, &raft.Log{Index: uint64(index), Term: 1, Data: noise()[index*size%(noiseSize-size):][:size]}) //nolint:gosec // it is positive
-				}
-				if err := storing(all[len(all)-b.count:]...)(s); err != nil {
-					return fmt.Errorf("store %d entries of %d bytes: %w", b.count, size, err)
-				}
-			}
-			return nil
-		},
-		func(s logstore.Store) error { return hasCore(s, all...) })
 }
 
 // largestEntry is the largest request body that a node accepts, 48 MiB, with room for what the node adds.

@@ -14,18 +14,14 @@ import (
 
 func logRules() []Rule {
 	return []Rule{
-		{Name: "empty-bounds", Description: "FirstIndex and LastIndex of an empty store return 0 and no error", Source: "api.go:HasExistingState", check: emptyBounds},
-		{Name: "empty-get", Description: "GetLog on an empty store returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:replicateTo", check: emptyGet},
+		{Name: "empty-bounds", Description: "FirstIndex and LastIndex of an empty store return 0 and no error", Reason: "Raft recognizes a new node by it.", Source: "api.go:HasExistingState", check: emptyBounds},
+		{Name: "empty-get", Description: "GetLog on an empty store returns raft.ErrLogNotFound, unwrapped", Reason: "Raft compares the error with ==, and then sends the follower a snapshot instead.", Source: "replication.go:replicateTo", check: emptyGet},
 		{Name: "one-entry", Description: "an entry stored with StoreLog can be read back", Source: "api.go:BootstrapCluster", check: oneEntry},
 		{Name: "log-miss", Description: "GetLog after the end of the log returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:replicateTo", check: logMiss},
 		{Name: "miss-extremes", Description: "GetLog of index 0 or of the maximum uint64 returns raft.ErrLogNotFound, unwrapped", Source: promised, check: missExtremes},
-		{Name: "first-index", Description: "a log may start at any index, as it does after a snapshot", Source: "raft.go:appendEntries", check: beginsAnywhere},
+		{Name: "first-index", Description: "a log may start at any index, as it does after a snapshot", Reason: "A node that received a snapshot continues from the snapshot's index.", Source: "raft.go:appendEntries", check: beginsAnywhere},
 		{Name: "batch", Description: "all entries of a batch can be read back", Source: "raft.go:dispatchLogs", check: storedTogether(10)},
 		{Name: "empty-batch", Description: "storing an empty batch succeeds and changes nothing", Source: "logstore/logstore.go:Store", check: emptyBatch},
-		{Name: "large-batch", Description: "a batch of 1024 entries, the limit of MaxAppendEntries, can be read back", Source: "raft.go:dispatchLogs", check: storedTogether(1024)},
-		{Name: "one-by-one", Description: "entries stored one at a time can all be read back", Source: "raft.go:dispatchLogs", check: oneByOne},
-		{Name: "append-after-reopen", Description: "appends continue at the end of the log after reopening", Source: "raft.go:appendEntries", check: appendAfterReopen},
-		{Name: "reopen-often", Description: "no entry is lost when the store is reopened after each append", Source: "api.go:NewRaft", Durable: true, check: reopenOften},
 	}
 }
 
@@ -94,40 +90,6 @@ func emptyBatch(l *lab) error {
 		havingCore(entry(1, 1)))
 }
 
-func oneByOne(l *lab) error {
-	logs := entries(1, 40, 2)
-	return l.lasting(
-		func(s logstore.Store) error {
-			for _, e := range logs {
-				if err := s.StoreLog(e); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
-		havingCore(logs...))
-}
-
-func appendAfterReopen(l *lab) error {
-	return l.steps(
-		storing(entries(1, 10, 1)...),
-		storing(entries(11, 20, 1)...),
-		havingCore(entries(1, 20, 1)...))
-}
-
-func reopenOften(l *lab) error {
-	var steps []func(logstore.Store) error
-	for i := uint64(1); i <= 12; i++ {
-		steps = append(steps, func(s logstore.Store) error {
-			if err := s.StoreLog(entry(i, 1)); err != nil {
-				return err
-			}
-			return hasCore(s, entries(1, i, 1)...)
-		})
-	}
-	return l.steps(steps...)
-}
-
 func fieldRules() []Rule {
 	d, at := []byte("data"), time.Unix(1700000000, 0)
 	return []Rule{
@@ -142,7 +104,7 @@ func fieldRules() []Rule {
 		{Name: "data-bytes", Description: "data may contain arbitrary bytes", Source: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: []byte{0}}, &raft.Log{Term: 1, Data: allBytes()}, &raft.Log{Term: 1, Data: []byte("end\n\r\x00\x00")})},
 		{Name: "data-large", Description: "a 1 MiB entry can be read back", Source: "api.go:ApplyLog", check: keepsLarge},
-		{Name: "extensions", Description: "Extensions are preserved and may contain arbitrary bytes", Source: "api.go:ApplyLog", check: keeps(
+		{Name: "extensions", Description: "Extensions are preserved and may contain arbitrary bytes", Reason: "All nodes must have the same entries. keyval keeps a checksum in Extensions, and a node refuses to start on a store that drops them.", Source: "api.go:ApplyLog", check: keeps(
 			&raft.Log{Term: 1, Data: d}, &raft.Log{Term: 1, Extensions: []byte{}}, &raft.Log{Term: 1, Extensions: allBytes()})},
 		{Name: "appended-at", Description: "AppendedAt is preserved", Source: promised, check: keepsAs(sameWithTime,
 			&raft.Log{Term: 1, AppendedAt: at}, &raft.Log{Term: 1, AppendedAt: at.In(time.FixedZone("east", 5*3600+1800))})},
@@ -212,7 +174,7 @@ func getReused(l *lab) error {
 
 func gapRules() []Rule {
 	return []Rule{
-		{Name: "gap", Description: "a store that is not monotonic accepts a gap, such as the one left by restoring a user snapshot", Source: "raft.go:restoreUserSnapshot", check: gapTaken},
+		{Name: "gap", Description: "a store that is not monotonic accepts a gap, such as the one left by restoring a user snapshot", Reason: "After a snapshot is restored, Raft skips indexes. A store that cannot accept that adds the method IsMonotonic, and Raft then empties the log first.", Source: "raft.go:restoreUserSnapshot", check: gapTaken},
 		{Name: "gap-miss", Description: "GetLog within a gap returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:setPreviousLog", check: gapMiss},
 		{Name: "gap-refused", Description: "a monotonic store rejects a gap", Source: promised, check: gapRefused},
 		{Name: "gap-refused-whole", Description: "when a batch is rejected because it contains a gap, none of its entries is stored", Source: promised, check: gapRefusedWhole},
@@ -333,7 +295,7 @@ type commitTracker interface {
 
 func optionalRules() []Rule {
 	return []Rule{
-		{Name: "commit-index-empty", Description: "an empty store that tracks commits for hashicorp/raft v1.8 has commit index 0", Source: promised, check: tracking(
+		{Name: "commit-index-empty", Description: "an empty store that tracks commits for hashicorp/raft v1.8 has commit index 0", Reason: "Only programs on hashicorp/raft v1.8 use raft.CommitTrackingLogStore.", Source: promised, check: tracking(
 			func(logstore.Store, commitTracker) error { return nil }, exactly(0))},
 		{Name: "commit-index", Description: "a staged commit index is stored with the next entries", Source: promised, check: tracking(
 			func(s logstore.Store, c commitTracker) error {

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,10 +20,10 @@ import (
 func openRules() []Rule {
 	const opener, options = "logstore/logstore.go:Opener", "logstore/logstore.go:Options"
 	return []Rule{
-		{Name: "unknown-setting", Description: "an unknown setting returns a logstore.ArgError that names it", Source: options, check: unknownSetting},
-		{Name: "unknown-setting-touches-nothing", Description: "an unknown setting is rejected before the directory is modified", Source: options, check: unknownTouchesNothing},
-		{Name: "no-directory", Description: "opening a missing directory fails and does not create it", Source: opener, Durable: true, check: noDirectory},
-		{Name: "two-opens", Description: "opening a store that is already open fails immediately", Source: opener, Durable: true, check: twoOpens(logstore.Options{})},
+		{Name: "unknown-setting", Description: "an unknown setting returns a logstore.ArgError that names it", Reason: "Options.Arg holds the user's settings, as in -log-store=mine:size=4. keyval reports the error as a mistake in the command line.", Source: options, check: unknownSetting},
+		{Name: "unknown-setting-touches-nothing", Description: "an unknown setting is rejected before the directory is modified", Reason: "A typo must leave no files behind.", Source: options, check: unknownTouchesNothing},
+		{Name: "no-directory", Description: "opening a missing directory fails and does not create it", Reason: "It may be on a disk that is not mounted.", Source: opener, Durable: true, check: noDirectory},
+		{Name: "two-opens", Description: "opening a store that is already open fails immediately", Reason: "Two writers would corrupt the log. Use a lock that ends with the process, such as flock: one that survives a crash would prevent the restart.", Source: opener, Durable: true, check: twoOpens(logstore.Options{})},
 		{Name: "two-opens-read-only", Description: "a read-only open fails immediately while the store is open for writing", Source: opener, Durable: true, check: twoOpens(logstore.Options{ReadOnly: true})},
 		{Name: "two-opens-harmless", Description: "a rejected second open does not affect the open store", Source: opener, Durable: true, check: refusedOpenIsHarmless},
 	}
@@ -105,9 +107,10 @@ const promised = "logstore/logstore.go:Store"
 
 func closeRules() []Rule {
 	return []Rule{
-		{Name: "close-twice", Description: "Close can be called twice", Source: promised, check: closeTwice},
-		{Name: "read-after-close", Description: "reads after Close fail with an error other than not found", Source: promised, check: readAfterClose},
+		{Name: "close-twice", Description: "Close can be called twice", Reason: "Close releases every file and lock, because the same process may open the store again.", Source: promised, check: closeTwice},
+		{Name: "read-after-close", Description: "reads after Close fail with an error other than not found", Reason: "A closed store must not look like an empty one.", Source: promised, check: readAfterClose},
 		{Name: "write-after-close", Description: "writes after Close fail and change nothing", Source: promised, check: writeAfterClose},
+		{Name: "close-while-reading", Description: "Close during reads causes errors at worst", Source: promised, check: closeWhileReading},
 	}
 }
 
@@ -193,18 +196,44 @@ func writeAfterClose(l *lab) error {
 	return l.with(logstore.Options{}, filled)
 }
 
+// closeWhileReading accepts any error once the store is closing.
+func closeWhileReading(l *lab) error {
+	s, err := l.open(l.dir, logstore.Options{})
+	if err != nil {
+		return err
+	}
+	if err := fill(s); err != nil {
+		return errors.Join(err, s.Close())
+	}
+	var done atomic.Bool
+	var begun sync.WaitGroup
+	begun.Add(2)
+	read := func() error {
+		for begun.Done(); !done.Load(); {
+			_ = reads(s)
+		}
+		return nil
+	}
+	err = together(read, read, func() error {
+		defer done.Store(true)
+		begun.Wait()
+		return s.Close()
+	})
+	return errors.Join(err, s.Close())
+}
+
 func readOnlyRules() []Rule {
 	const options = "logstore/logstore.go:Options"
 	return []Rule{
 		{Name: "read-only-missing", Description: "a read-only open of a missing store fails", Source: options, check: readOnlyMissing},
 		{Name: "read-only-makes-nothing", Description: "a read-only open of a missing store creates no files", Source: options, check: readOnlyMakesNothing},
-		{Name: "read-only", Description: "a read-only store returns all data", Source: options, Durable: true, check: reading(filled)},
-		{Name: "read-only-writes", Description: "writes to a read-only store fail and change nothing", Source: options, Durable: true, check: reading(func(s logstore.Store) error {
+		{Name: "read-only", Description: "a read-only store returns all data", Reason: "keyval log inspect and keyval log verify open the store with Options.ReadOnly.", Source: options, Durable: true, check: readOnlyWith(filled)},
+		{Name: "read-only-writes", Description: "writes to a read-only store fail and change nothing", Source: options, Durable: true, check: readOnlyWith(func(s logstore.Store) error {
 			return errors.Join(wantErrors(writes(s)), filled(s))
 		})},
-		{Name: "read-only-changes-nothing", Description: "a read-only store modifies no files", Source: options, Durable: true, check: readOnlyChangesNothing},
+		{Name: "read-only-changes-nothing", Description: "a read-only store modifies no files", Reason: "Operators inspect a node that may be damaged, and must not change the evidence, not even a modification time. Create no lock file, and skip a torn record instead of truncating it.", Source: options, Durable: true, check: readOnlyChangesNothing},
 		{Name: "write-after-read-only", Description: "a store can be opened for writing after a read-only open", Source: options, Durable: true, check: writeAfterReadOnly},
-		{Name: "read-only-after-crash", Description: "a read-only open after the process was killed returns all data, including data in a write-ahead log", Source: options, Durable: true, check: readOnlyAfterCrash},
+		{Name: "read-only-after-crash", Description: "a read-only open after the process was killed returns all data, including data in a write-ahead log", Reason: "If your engine has such a log, replay it in memory.", Source: options, Durable: true, check: readOnlyAfterCrash},
 	}
 }
 
@@ -220,7 +249,7 @@ func readOnlyMakesNothing(l *lab) error {
 	return errors.Join(readOnlyMissing(l), wantNothing(l.dir))
 }
 
-func reading(do func(logstore.Store) error) func(*lab) error {
+func readOnlyWith(do func(logstore.Store) error) func(*lab) error {
 	return func(l *lab) error {
 		if err := l.with(logstore.Options{}, fill); err != nil {
 			return err
@@ -255,7 +284,7 @@ func readOnlyChangesNothing(l *lab) error {
 }
 
 func writeAfterReadOnly(l *lab) error {
-	if err := reading(filled)(l); err != nil {
+	if err := readOnlyWith(filled)(l); err != nil {
 		return err
 	}
 	return l.steps(

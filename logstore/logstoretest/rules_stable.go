@@ -19,22 +19,20 @@ const (
 func stableRules() []Rule {
 	const asks, votes, documented = "raft.go:requestVote", "raft.go:persistVote", "stable.go:StableStore"
 	return []Rule{
-		{Name: "vote-miss", Description: `a missing term or vote reads as zero or empty, or as an error with the exact text "not found"`, Source: asks, check: voteMiss},
+		{Name: "vote-miss", Description: `a missing term or vote reads as zero or empty, or as an error with the exact text "not found"`, Reason: "Raft compares the error's text, and takes any other error for a failure.", Source: asks, check: voteMiss},
 		{Name: "value-miss", Description: `Get of a missing key returns an error with the exact text "not found"`, Source: promised, check: valueMiss},
 		{Name: "number-miss", Description: `GetUint64 of a missing key returns an error with the exact text "not found"`, Source: promised, check: numberMiss},
 		{Name: "value", Description: "Get returns the value stored with Set", Source: documented, check: values("key", "value")},
 		{Name: "value-newest", Description: "Get returns the latest value", Source: documented, check: values("key", "old", "key", "new")},
 		{Name: "value-empty", Description: "an empty value is not treated as missing", Source: promised, check: values("key", "", "other", "value")},
-		{Name: "value-bytes", Description: "keys and values may contain arbitrary bytes", Source: promised, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
+		{Name: "value-bytes", Description: "keys and values may contain arbitrary bytes", Reason: "keyval stores keys of its own beside Raft's.", Source: promised, check: values("a\x00b\xff", "1\x00\xff", "a\x00c", "2", "a", "3")},
 		{Name: "value-long", Description: "a 64 KiB value can be read back", Source: promised, check: values("key", string(bytes.Repeat([]byte("long"), 16<<10)))},
 		{Name: "value-exact-key", Description: "keys match exactly, not by prefix or regardless of case", Source: promised, check: exactKey},
 		{Name: "number", Description: "GetUint64 returns the latest number stored with SetUint64", Source: documented, check: numbers(pair{"n", 1}, pair{"other", 7}, pair{"n", 2})},
 		{Name: "number-zero", Description: "a stored 0 is not treated as missing", Source: promised, check: numbers(pair{"n", 0})},
 		{Name: "number-largest", Description: "numbers are preserved, up to the maximum uint64", Source: promised, check: numbers(pair{"n", math.MaxUint64}, pair{"m", 1 << 63}, pair{"k", 1 << 32})},
 		{Name: "vote", Description: "a vote is preserved when written as Raft writes it: term, then candidate", Source: votes, check: votesOf(1)},
-		{Name: "vote-newest", Description: "the latest vote is preserved across several terms", Source: asks, check: votesOf(4)},
-		{Name: "vote-beside-log", Description: "emptying the log does not affect the vote", Source: asks, check: voteBesideLog},
-		{Name: "log-beside-vote", Description: "voting does not affect the log", Source: votes, check: logBesideVote},
+		{Name: "vote-beside-log", Description: "emptying the log does not affect the vote", Reason: "A node that forgets its vote can vote twice, and help to elect two leaders.", Source: asks, check: voteBesideLog},
 	}
 }
 
@@ -208,12 +206,4 @@ func voteBesideLog(l *lab) error {
 			return errors.Join(vote(s, 7, "node1"), s.StoreLogs(entries(1, 10, 1)), s.DeleteRange(1, 10))
 		},
 		func(s logstore.Store) error { return wantVote(s, 7, "node1") })
-}
-
-func logBesideVote(l *lab) error {
-	return l.lasting(
-		func(s logstore.Store) error {
-			return errors.Join(s.StoreLogs(entries(1, 10, 1)), vote(s, 7, "node1"), vote(s, 8, "node2"))
-		},
-		having(entries(1, 10, 1)...))
 }

@@ -9,13 +9,16 @@ import (
 	"maps"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/logstore"
+	"github.com/forkbikash/keyval/logstore/internal/kit"
 )
 
 func wrongStores(t *testing.T) map[string]wrong {
@@ -36,7 +39,7 @@ func wrongStores(t *testing.T) map[string]wrong {
 func firstBroken(t *testing.T, open logstore.Opener) (string, error) {
 	t.Helper()
 	for _, r := range Rules() {
-		if err := r.Check(open, t.TempDir(), false); err != nil {
+		if err := r.checkIn(quickLab(t, open, 1)); err != nil {
 			return r.Name, err
 		}
 	}
@@ -62,8 +65,33 @@ func TestEachRuleCatchesItsWrongStore(t *testing.T) {
 			})
 		})
 	}
-	for name := range all {
-		t.Errorf("unknown rule %s", name)
+	for name, spoiled := range all { // these have no rule of their own
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				for seed := range uint64(3) {
+					broken := func(r Rule) bool { return r.checkIn(quickLab(t, spoiled(newShelf()), seed)) != nil }
+					if !slices.ContainsFunc(randomRules(), broken) {
+						t.Errorf("the wrong store passes the random rules with seed %d", seed)
+					}
+				}
+			})
+		})
+	}
+}
+
+// quickLab returns a lab that does not shrink a failure.
+func quickLab(t *testing.T, open logstore.Opener, seed uint64) *lab {
+	t.Helper()
+	return &lab{open: open, dir: t.TempDir(), patience: patience, seed: seed, alive: func() {}}
+}
+
+func TestRandomFailureIsShrunk(t *testing.T) {
+	l := quickLab(t, wrongDeletes["delete-suffix"](newShelf()), 1)
+	l.shrinkTime = time.Hour
+	got := fmt.Sprint(randomRules()[0].checkIn(l))
+	if n := strings.Count(got, stepPrefix); n == 0 || n > 8 || !strings.Contains(kit.FirstLine(got), "delete the newest entries") || !strings.Contains(got, CrashSeedEnv+"=1") {
+		t.Errorf("got %s\nwant the deletion to be blamed, up to eight steps, and the seed", got)
 	}
 }
 

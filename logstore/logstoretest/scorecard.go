@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/logstore/internal/kit"
 	"github.com/forkbikash/keyval/logstore/logstoretest/internal/crashfs"
+	"github.com/forkbikash/keyval/logstore/syncprobe"
 )
 
 // ScorecardOptions control how thorough [Scorecard] is. The zero value works.
@@ -27,32 +28,26 @@ type ScorecardOptions struct {
 	// First is the first seed; 0 means 1.
 	First uint64
 
-	// Cuts is the number of power cuts per run; 0 means 100. Large batches and file changes
-	// are checked in one more run, as with at least 100.
+	// Cuts is the number of power cuts per run; 0 means 100. The first run also checks large
+	// batches and a long log, and has at least 100.
 	Cuts int
 
 	// Limit is the time limit for one rule, or for one call after a crash; 0 means 30
 	// seconds.
 	Limit time.Duration
 
-	// Speed is the benchmark time per durable store and operation; 0 means half a second.
-	// A negative value disables benchmarks.
-	Speed time.Duration
-
 	// Progress, if not nil, receives progress messages, from one goroutine at a time.
 	Progress func(string)
 
-	tmp   string
-	large chan struct{} // a semaphore for largeAtOnce
+	tmp string
 }
 
 // Scorecard checks each store against every rule, simulates power loss, corrupts its
-// files, benchmarks it against the others, and returns the results. Nothing a store does
+// files, and returns the results. Nothing a store does
 // can abort the run. A store that cannot be closed and opened again is checked no further,
 // and [Verdict.Stopped] says why.
 //
-// Most stores need up to 2 GB of memory while they are filled, and some 5 GB. At most two are
-// filled at a time.
+// The checks that need much memory run one at a time.
 //
 // It works in any program, not only in tests. The stores run in child processes, which
 // re-execute this program with the same arguments, so any code before the call to
@@ -85,9 +80,6 @@ func Scorecard(stores []Contestant, o ScorecardOptions) (*Card, error) {
 		return nil, err
 	}
 	o.probe(stores, c.Stores)
-	if err := o.race(stores, c.Stores); err != nil {
-		return nil, err
-	}
 	return c, nil
 }
 
@@ -111,13 +103,9 @@ func (o ScorecardOptions) complete() ScorecardOptions {
 	if o.Limit == 0 {
 		o.Limit = 30 * time.Second
 	}
-	if o.Speed == 0 {
-		o.Speed = 500 * time.Millisecond
-	}
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	o.large = make(chan struct{}, largeAtOnce)
 	return o
 }
 
@@ -173,14 +161,15 @@ func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, e
 		told(doing)
 	}
 	all := make([]*judgement, len(stores))
-	var first, todo []func()
+	var first, small, large []func()
 	for i, s := range stores {
 		all[i] = o.begin(s)
 		first = append(first, all[i].tryReopening)
-		todo = append(todo, all[i].parts(crashes)...)
+		s, l := all[i].parts(crashes)
+		small, large = append(small, s...), append(large, l...)
 	}
 	runTasks(first, atOnce())
-	runTasks(todo, atOnce())
+	runTasks([]func(){func() { runTasks(large, 1) }, func() { runTasks(small, atOnce()) }}, 2)
 	verdicts := make([]Verdict, len(stores))
 	for i, j := range all {
 		if j.err != nil {
@@ -193,11 +182,7 @@ func (o ScorecardOptions) judge(stores []Contestant, crashes bool) ([]Verdict, e
 
 // atOnce returns the number of workers. They mostly wait for the disk, a child or its
 // file system, and each needs memory.
-func atOnce() int { return min(max(4, 3*runtime.NumCPU()), 12) }
-
-// largeAtOnce is the number of stores whose large batches and file changes are checked at one
-// time. Each of them takes gigabytes of memory.
-const largeAtOnce = 2
+func atOnce() int { return min(max(3, runtime.NumCPU()), 8) }
 
 // runTasks runs the tasks in todo in order, several at a time.
 func runTasks(todo []func(), atOnce int) {
@@ -227,7 +212,6 @@ type judgement struct {
 	began   time.Time // zero until the first part begins
 	left    int       // parts
 	seeds   [][]CrashPart
-	once    []CrashPart // the parts that run with the first seed only
 	verdict Verdict
 	err     error // a failure of the kit, not of the store
 }
@@ -236,13 +220,25 @@ func (o ScorecardOptions) begin(s Contestant) *judgement {
 	return &judgement{ScorecardOptions: o, store: s, verdict: Verdict{Name: s.Name, Version: kit.ModuleVersion(s.Module), Volatile: s.Volatile}}
 }
 
-// parts returns the tasks to run, longest first.
-func (j *judgement) parts(crashes bool) (all []func()) {
+// parts returns the tasks to run, longest first. The large ones need much memory.
+func (j *judgement) parts(crashes bool) (small, large []func()) {
+	add := func(isLarge bool, do func()) {
+		task := func() {
+			if j.start() {
+				do()
+			}
+			j.done()
+		}
+		if j.left++; isLarge {
+			large = append(large, task)
+		} else {
+			small = append(small, task)
+		}
+	}
 	if crashes && !j.store.Volatile {
 		j.seeds = make([][]CrashPart, j.Seeds)
-		all = append(all, j.crashOnce)
 		for i := range j.seeds {
-			all = append(all, func() { j.crash(i) })
+			add(i == 0, func() { j.crash(i) })
 		}
 	}
 	rules := Rules()
@@ -259,21 +255,10 @@ func (j *judgement) parts(crashes bool) (all []func()) {
 			continue
 		}
 		j.verdict.Rules[i].Outcome = Unchecked
-		all = append(all, func() { j.rule(i, r) })
+		add(r.Large, func() { j.rule(i, r) })
 	}
-	if len(all) == 0 {
-		all = append(all, func() {}) // the last part assembles the verdict
-	}
-	j.left = len(all)
-	for i, do := range all {
-		all[i] = func() {
-			if j.start() {
-				do()
-			}
-			j.done()
-		}
-	}
-	return all
+	add(false, func() {}) // the last part assembles the verdict, so there must be one
+	return small, large
 }
 
 // tryReopening runs before the parts, which would each wait for a store that hangs.
@@ -302,7 +287,17 @@ func (j *judgement) stop(err error, dir string) {
 }
 
 func oneLine(err error, dir string) string {
-	return strings.ReplaceAll(kit.FirstLine(err.Error()), dir, "DIR")
+	return strings.ReplaceAll(withSteps(err.Error()), dir, "DIR")
+}
+
+// withSteps returns the first line of a failure, followed by the steps that it lists if they are few.
+func withSteps(failure string) string {
+	const few = 10
+	steps := slices.DeleteFunc(strings.Split(failure, "\n"), func(line string) bool { return !strings.HasPrefix(line, stepPrefix) })
+	if len(steps) == 0 || len(steps) > few {
+		return kit.FirstLine(failure)
+	}
+	return kit.FirstLine(failure) + " [" + strings.ReplaceAll(strings.TrimSpace(strings.Join(steps, ";")), "  ", " ") + "]"
 }
 
 // start reports whether a part is still to be run.
@@ -324,9 +319,6 @@ func (j *judgement) done() {
 	}
 	_ = j.children.close() // the exit status doesn't matter once all rules have passed
 	for i, found := range j.seeds {
-		if i == 0 {
-			found = append(found, j.once...)
-		}
 		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
 	}
 	slices.SortStableFunc(j.verdict.Crashes, func(a, b CrashResult) int {
@@ -341,23 +333,20 @@ func (j *judgement) done() {
 	j.Progress(j.store.Name + ": " + j.verdict.Headline)
 }
 
+// crash checks one seed. The first is checked with large logs too.
 func (j *judgement) crash(i int) {
-	k := j.newKit(j.First+uint64(i), j.Cuts) //nolint:gosec // it is an index
-	j.seeds[i] = k.surveyWithRestarts(append(k.crashParts(), k.damageParts()...))
-}
-
-func (j *judgement) crashOnce() {
-	j.large <- struct{}{}
-	defer func() { <-j.large }()
-	k := j.newKit(j.First, max(j.Cuts, fullCuts))
-	j.once = k.surveyWithRestarts(append(k.largeParts(), k.promiseParts()...))
-}
-
-func (j *judgement) newKit(seed uint64, cuts int) *crashKit {
-	return &crashKit{
-		child: launchAgain(scorecardChild(j.store)), logf: func(string, ...any) {}, label: j.store.Name + "/scorecard", tmp: j.tmp,
-		cutCount: cuts, seed: seed, limit: j.Limit,
+	k := &crashKit{
+		child: launchAgain(scorecardChild(j.store)), open: j.store.Open, label: j.store.Name + "/scorecard", tmp: j.tmp, shrinkTime: shrinkTime,
+		promises: SafeRestart | FailStop | AtomicVote, cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit, //nolint:gosec // it is an index
 	}
+	if i == 0 {
+		k.cutCount, k.large = max(j.Cuts, fullCuts), true
+	}
+	j.seeds[i] = k.survey(func() {
+		k.faults()
+		k.cutCount = j.Cuts
+		k.flippedBits()
+	}, crashNames()...)
 }
 
 func (j *judgement) rule(i int, r Rule) {
@@ -367,7 +356,7 @@ func (j *judgement) rule(i int, r Rule) {
 		return
 	}
 	result := &j.verdict.Rules[i]
-	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Volatile: j.store.Volatile, Limit: j.Limit})
+	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Seed: j.First, Volatile: j.store.Volatile, Limit: j.Limit})
 	switch {
 	case err == nil:
 		result.Outcome = Passed
@@ -420,17 +409,17 @@ func (v *Verdict) add(seed uint64, parts []CrashPart) {
 var servedBelow = regexp.MustCompile(`[^\s"]*/crash\d+/disk\d+/`)
 
 // bestFailure returns the most informative failure in one line. It prefers failures with a known
-// cause, and among those, ones that lost an entry.
+// cause, and among those, ones that lost an entry or have few steps.
 func bestFailure(failures []error) string {
 	best, most := "", -1
 	for _, err := range failures {
 		text := servedBelow.ReplaceAllString(err.Error(), "")
-		line, worth := kit.FirstLine(text), 0
+		line, worth := withSteps(text), 0
 		if _, cause, ok := strings.Cut(text, "\ncause: "); ok {
 			line += "; cause: " + kit.FirstLine(cause)
 			worth += 2
 		}
-		if strings.Contains(line, "is lost") {
+		if strings.Contains(line, "is lost") || strings.Contains(line, " [step") {
 			worth++
 		}
 		if worth > most {
@@ -461,4 +450,33 @@ func cleanWhenInterrupted(dir string) (stop func()) {
 		signal.Stop(told)
 		close(told)
 	}
+}
+
+// probe estimates whether the durable stores sync, one at a time, unless the checks have decided.
+func (o ScorecardOptions) probe(stores []Contestant, verdicts []Verdict) {
+	for i, s := range stores {
+		if s.Volatile || verdicts[i].Stopped != "" || verdicts[i].Outcome != Unchecked {
+			continue
+		}
+		var err error
+		if verdicts[i].Sync, err = o.probeInChild(s); err != nil {
+			o.Progress(s.Name + " may or may not sync: " + oneLine(err, o.tmp))
+		}
+	}
+}
+
+func (o ScorecardOptions) probeInChild(s Contestant) (*syncprobe.Result, error) {
+	p, err := startCrashProcess(launchAgain(scorecardChild(s)))
+	if err != nil {
+		return nil, err
+	}
+	report, err := p.execute(crashOrder{Probe: true, Dir: o.tmp, Limit: o.Limit})
+	if err != nil {
+		return nil, err
+	}
+	_ = p.Kill() // it has done its work
+	if report.Err != "" {
+		return nil, errors.New(report.Err)
+	}
+	return &report.Sync, nil
 }

@@ -70,14 +70,6 @@ var wrongLogs = map[string]wrong{
 		}
 		return s.StoreLogs(logs)
 	}),
-	"one-by-one": twist(func(t *twisted) {
-		t.storeLog = func(l *raft.Log) error {
-			if t.count("single") == 32 {
-				return nil
-			}
-			return t.session.StoreLog(l)
-		}
-	}),
 	"append-after-reopen": stores(func(s *session, logs []*raft.Log, last uint64) error {
 		if s.opens == 2 {
 			return errors.Join(s.DeleteRange(1, last), s.StoreLogs(logs))
@@ -85,8 +77,8 @@ var wrongLogs = map[string]wrong{
 		return s.StoreLogs(logs)
 	}),
 	"reopen-often": around(func(s *session) logstore.Store {
-		if s.opens > 8 {
-			_ = s.disk.DeleteRange(1, 1) // never fails
+		if first, _ := s.ends(); s.opens > 8 {
+			_ = s.disk.DeleteRange(first, first) // never fails
 		}
 		return s
 	}),
@@ -112,7 +104,7 @@ var wrongLogs = map[string]wrong{
 			return errWrong
 		}
 	}),
-	"batch-large": stores(func(s *session, logs []*raft.Log, _ uint64) error {
+	"random-batches": stores(func(s *session, logs []*raft.Log, _ uint64) error {
 		if len(logs) > 2048 { // splits it, and forgets the last, shorter piece
 			logs = logs[:len(logs)/2048*2048]
 		}

@@ -143,7 +143,7 @@ var wrongOpens = map[string]wrong{
 			return b.unless(t.session.GetLog(i, l))
 		}
 	}),
-	"read-while-cutting": twist(func(t *twisted) {
+	"random": twist(func(t *twisted) {
 		b := new(busy)
 		t.deleteRange = func(low, high uint64) error {
 			return errors.Join(b.alone(), t.session.DeleteRange(low, high))
@@ -159,9 +159,8 @@ var wrongOpens = map[string]wrong{
 			return errors.Join(b.alone(), t.session.StoreLogs(logs))
 		}
 		t.getLog = slowly(t.session)
-		t.set = func(key, value []byte) error {
-			yield()
-			return b.unless(t.session.Set(key, value))
+		t.setUint64 = func(key []byte, n uint64) error {
+			return b.unless(t.session.SetUint64(key, n))
 		}
 	}),
 	"close-while-reading": twist(func(t *twisted) {
@@ -203,6 +202,16 @@ var wrongOpens = map[string]wrong{
 			}
 			return t.session.DeleteRange(low, high)
 		}
+	}),
+	"random-volume": stores(func(s *session, logs []*raft.Log, _ uint64) error {
+		size := 0
+		for _, l := range s.copy().log {
+			size += len(l.Data)
+		}
+		if size > 56<<20 { // the first file is full, and the next overwrites it
+			_ = s.DeleteRange(0, logs[0].Index-100)
+		}
+		return s.StoreLogs(logs)
 	}),
 	"entry-largest": readsBack(func(l *raft.Log) { l.Data = l.Data[:len(l.Data)&(1<<24-1)] }), // lengths of 24 bits
 	"entry-limit":   limitedTo(16 << 20),

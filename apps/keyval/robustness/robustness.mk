@@ -15,12 +15,13 @@ note-commit:
 # Cuts the power at CUTS points for every durable log store, with and without the guard, and
 # flips as many bits under the guarded ones. Needs Linux with FUSE. Then the tests that normally
 # use one log store run with each of them. TestCrashInConversion rewrites the log after every
-# append, so only make test-long takes it through file changes, with a smaller log.
+# append, so it keeps its own, lower number of cuts.
 certify: ## test the log stores under power cuts and corruption, and run all tests with each: CUTS=1000
 	@$(GO) test -tags long -count=1 -v -run '^TestTornWrite$$' ./logstore/logstoretest/internal/crashfs | grep -q '^--- PASS' || \
 		{ echo 'NOT CHECKED: the simulated disk does not work here; it needs Linux, /dev/fuse, and root or fusermount' >&2; exit 1; }
 	cd storage && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' \
-		-skip '^TestCrashInConversion$$/./file_changes' .
+		-skip '^TestCrashInConversion$$' .
+	cd storage && $(WITH_FIGURES) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrashInConversion$$' .
 	cd storage && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -run '^TestRules' .
 	cd storage/sqlitestore && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
 	cd apps/keyval-sqlite && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .
@@ -38,9 +39,9 @@ CASES ?= 5000
 corruption: ## damage a node's files, and check that it detects the damage: CASES=5000 or all
 	$(WITH_FIGURES) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./apps/keyval/robustness/corruption
 
-# Takes half an hour of processor time, and several gigabytes of memory.
+# Takes half an hour of processor time.
 scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
-	cd apps/keyval/robustness/external/stores && $(GO) run . -speed 0 -dir "$$CLONE/bin/scorecard/stores"
+	cd apps/keyval/robustness/external/stores && $(GO) run . -dir "$$CLONE/bin/scorecard/stores"
 	cd apps/keyval/robustness/external/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
 
 # Takes minutes, because some transports hang, but uses little CPU.

@@ -62,6 +62,7 @@ var displayNames = map[string]string{
 	"full disk":     "disks that fill up",
 	"large batches": "power cuts in large batches",
 	"file changes":  "power cuts and errors while a log store changes files",
+	"SafeRestart":   "restarts of a log store before a power cut",
 	"flipped bits":  "bits flipped in a log store",
 }
 

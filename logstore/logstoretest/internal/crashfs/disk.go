@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -19,42 +20,48 @@ const (
 	OpName              // a creation, rename or removal
 	OpSync              // fsync or fdatasync of a file
 	OpSyncDir           // the same of a directory
+	OpRead              // a read that the kernel cannot serve from its cache
+	OpLookup            // the same for a name, or the listing of a directory
 )
+
+func (op Op) String() string {
+	return []string{"write", "directory change", "sync", "directory sync", "read", "lookup"}[op]
+}
+
+// Short is the error with which a watcher makes a write take only some of its bytes. Where that
+// is impossible, the operation succeeds.
+const Short = syscall.Errno(1 << 16)
 
 // Disk is one file system. Its methods may be called from several goroutines.
 type Disk struct {
-	mu    sync.Mutex
-	root  *node
-	seq   uint64
-	watch func(Op) syscall.Errno
-	limit int64
-	wrote int64
+	mu      sync.Mutex
+	root    *node
+	seq     uint64
+	watch   func(op Op, file string) syscall.Errno
+	delay   atomic.Int64
+	traffic int64
 }
 
 // NewDisk returns an empty disk.
 func NewDisk() *Disk {
 	d := &Disk{}
 	d.root = d.newNode(true, 0o755)
+	d.root.name = "."
 	return d
 }
 
-// Watch arranges for f to be called, with the disk locked, before each operation that
-// modifies or syncs the disk. If f returns an error, the operation returns it and writes
+// Watch arranges for f to be called, with the disk locked, before each operation.
+// If f returns an error, the operation returns it and writes
 // nothing; a sync that fails this way loses the data it should have written. Watch(nil)
 // removes the hook.
-func (d *Disk) Watch(f func(Op) syscall.Errno) {
+func (d *Disk) Watch(f func(op Op, file string) syscall.Errno) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.watch = f
 }
 
-// Limit makes the disk full when its files take that many bytes, in whole
-// blocks. 0 is no limit.
-func (d *Disk) Limit(bytes int64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.limit = bytes
-}
+// Delay makes each sync wait before it takes effect, as on a real disk. Other operations go on meanwhile.
+func (d *Disk) Delay(wait time.Duration) { d.delay.Store(int64(wait)) }
 
 // Used returns how many bytes the files take, in whole blocks.
 func (d *Disk) Used() int64 {
@@ -63,11 +70,11 @@ func (d *Disk) Used() int64 {
 	return d.used()
 }
 
-// Wrote returns the number of bytes in all writes to the disk.
-func (d *Disk) Wrote() int64 {
+// Traffic returns the number of bytes that were read or written.
+func (d *Disk) Traffic() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.wrote
+	return d.traffic
 }
 
 // Image returns a snapshot of the disk.
@@ -91,11 +98,11 @@ func (d *Disk) newNode(dir bool, perm uint32) *node {
 	return n
 }
 
-func (d *Disk) callWatcher(op Op) syscall.Errno {
+func (d *Disk) callWatcher(op Op, file string) syscall.Errno {
 	if d.watch == nil {
 		return 0
 	}
-	return d.watch(op)
+	return d.watch(op, file)
 }
 
 func (d *Disk) nextSeq() uint64 {
@@ -120,51 +127,25 @@ func (d *Disk) used() (bytes int64) {
 	return bytes
 }
 
-// fits reports whether n can get the blocks that it lacks between off and end.
-func (d *Disk) fits(n *node, off, end int64) bool {
-	if d.limit == 0 {
-		return true
+// write returns the number of bytes that it took, which is all of them unless it may be short.
+func (d *Disk) write(n *node, data []byte, off int64, mayBeShort bool) (int, syscall.Errno) {
+	errno := d.callWatcher(OpWrite, n.name)
+	if errno != 0 && errno != Short {
+		return 0, errno
 	}
-	var lacking int64
-	for i := off / blockSize; i*blockSize < end; i++ {
-		if _, ok := n.now.blocks[i]; !ok {
-			lacking++
-		}
+	if errno == Short && mayBeShort && len(data) > 1 {
+		data = data[:1+rand.New(rand.NewPCG(d.seq, 0)).IntN(len(data)-1)]
 	}
-	return lacking == 0 || d.used()+lacking*blockSize <= d.limit
-}
-
-func (d *Disk) write(n *node, data []byte, off int64) syscall.Errno {
-	if errno := d.callWatcher(OpWrite); errno != 0 {
-		return errno
-	}
-	if !d.fits(n, off, off+int64(len(data))) {
-		return syscall.ENOSPC
-	}
-	d.wrote += int64(len(data))
-	d.change(n, write{off: off, data: append([]byte(nil), data...)})
-	return 0
+	d.traffic += int64(len(data))
+	d.change(n, write{off: off, data: slices.Clone(data)})
+	return len(data), 0
 }
 
 func (d *Disk) resize(n *node, size int64) syscall.Errno {
-	if errno := d.callWatcher(OpWrite); errno != 0 {
+	if errno := d.callWatcher(OpWrite, n.name); errno != 0 && errno != Short {
 		return errno
 	}
 	d.change(n, write{off: size, resize: true})
-	return 0
-}
-
-// allocate is fallocate: the blocks are there from now on, though zero.
-func (d *Disk) allocate(n *node, off, end int64, keepSize bool) syscall.Errno {
-	if errno := d.callWatcher(OpWrite); errno != 0 {
-		return errno
-	}
-	if !d.fits(n, off, end) {
-		return syscall.ENOSPC
-	}
-	if end > n.now.size && !keepSize {
-		d.change(n, write{off: end, resize: true})
-	}
 	return 0
 }
 
@@ -189,7 +170,7 @@ func (d *Disk) sync(n *node) syscall.Errno {
 	if n.dir {
 		op = OpSyncDir
 	}
-	if errno := d.callWatcher(op); errno != 0 {
+	if errno := d.callWatcher(op, n.name); errno != 0 {
 		n.lose()
 		return errno
 	}
@@ -202,11 +183,11 @@ func (d *Disk) create(dir *node, name string, isDir bool, perm uint32) (*node, s
 	if dir.names[name] != nil {
 		return nil, syscall.EEXIST
 	}
-	if errno := d.callWatcher(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName, name); errno != 0 {
 		return nil, errno
 	}
 	n := d.newNode(isDir, perm)
-	n.links = 1
+	n.links, n.name = 1, name
 	d.name(dir, binding{name, n})
 	return n, 0
 }
@@ -218,7 +199,7 @@ func (d *Disk) link(n, dir *node, name string) syscall.Errno {
 	if dir.names[name] != nil {
 		return syscall.EEXIST
 	}
-	if errno := d.callWatcher(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName, name); errno != 0 {
 		return errno
 	}
 	n.links++
@@ -238,7 +219,7 @@ func (d *Disk) remove(dir *node, name string, wantDir bool) syscall.Errno {
 	case len(n.names) > 0:
 		return syscall.ENOTEMPTY
 	}
-	if errno := d.callWatcher(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName, name); errno != 0 {
 		return errno
 	}
 	n.links--
@@ -262,12 +243,13 @@ func (d *Disk) rename(from *node, oldName string, to *node, newName string, noRe
 	case replaced != nil && len(replaced.names) > 0:
 		return syscall.ENOTEMPTY
 	}
-	if errno := d.callWatcher(OpName); errno != 0 {
+	if errno := d.callWatcher(OpName, newName); errno != 0 {
 		return errno
 	}
 	if replaced != nil {
 		replaced.links--
 	}
+	n.name = newName
 	if from == to {
 		d.name(from, binding{oldName, nil}, binding{newName, n})
 		return 0

@@ -134,6 +134,9 @@ func (t *tree) Lookup(_ <-chan struct{}, header *fuse.InHeader, name string, out
 	if dir == nil {
 		return fuse.ENOENT
 	}
+	if errno := dir.disk.callWatcher(OpLookup, name); errno != 0 {
+		return fuse.Status(errno)
+	}
 	if dir.names[name] == nil {
 		out.EntryValid = cacheSeconds // an entry without a node is a cached miss
 		return fuse.OK
@@ -159,16 +162,10 @@ func (t *tree) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut)
 
 func (*tree) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.OK }
 
-func (t *tree) StatFs(_ <-chan struct{}, in *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
+func (*tree) StatFs(_ <-chan struct{}, _ *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	const plenty = 1 << 24 // blocks; 64 GiB
 	out.Bsize, out.Frsize, out.NameLen = blockSize, blockSize, 255
 	out.Blocks, out.Bfree, out.Files, out.Ffree = plenty, plenty, plenty, plenty
-	n, unlock := t.at(in.NodeId)
-	defer unlock()
-	if n != nil && n.disk.limit > 0 {
-		out.Blocks = uint64(n.disk.limit / blockSize)
-		out.Bfree = uint64(max(0, n.disk.limit-n.disk.used()) / blockSize)
-	}
 	out.Bavail = out.Bfree
 	return fuse.OK
 }
@@ -180,6 +177,9 @@ func (t *tree) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fu
 	dir, unlock := t.at(in.NodeId)
 	defer unlock()
 	if dir != nil {
+		if errno := dir.disk.callWatcher(OpLookup, dir.name); errno != 0 {
+			return fuse.Status(errno)
+		}
 		for name, n := range dir.names {
 			mode := uint32(syscall.S_IFREG)
 			if n.dir {
@@ -345,7 +345,12 @@ func (t *tree) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadRe
 	if n == nil {
 		return nil, fuse.EIO
 	}
-	return fuse.ReadResultData(buf[:n.now.read(buf, int64(in.Offset))]), fuse.OK
+	if errno := n.disk.callWatcher(OpRead, n.name); errno != 0 {
+		return nil, fuse.Status(errno)
+	}
+	buf = buf[:n.now.read(buf, int64(in.Offset))]
+	n.disk.traffic += int64(len(buf))
+	return fuse.ReadResultData(buf), fuse.OK
 }
 
 func (t *tree) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
@@ -354,10 +359,9 @@ func (t *tree) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, 
 	if n == nil {
 		return 0, fuse.EIO
 	}
-	if errno := n.disk.write(n, data, int64(in.Offset)); errno != 0 {
-		return 0, fuse.Status(errno)
-	}
-	return uint32(len(data)), fuse.OK
+	// The kernel ignores a short count when it writes back a mapped page.
+	written, errno := n.disk.write(n, data, int64(in.Offset), in.WriteFlags&fuse.WRITE_CACHE == 0)
+	return uint32(written), fuse.Status(errno)
 }
 
 func (t *tree) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
@@ -369,7 +373,11 @@ func (t *tree) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
 	if in.Mode&^keepSize != 0 {
 		return fuse.Status(syscall.EOPNOTSUPP)
 	}
-	return fuse.Status(n.disk.allocate(n, int64(in.Offset), int64(in.Offset+in.Length), in.Mode&keepSize != 0))
+	size := n.now.size
+	if in.Mode&keepSize == 0 {
+		size = max(size, int64(in.Offset+in.Length))
+	}
+	return fuse.Status(n.disk.resize(n, size))
 }
 
 func (t *tree) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status { return t.sync(in.NodeId) }
@@ -377,6 +385,9 @@ func (t *tree) Fsync(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status { return t
 func (t *tree) FsyncDir(_ <-chan struct{}, in *fuse.FsyncIn) fuse.Status { return t.sync(in.NodeId) }
 
 func (t *tree) sync(id uint64) fuse.Status {
+	if n := t.peek(id); n != nil {
+		time.Sleep(time.Duration(n.disk.delay.Load()))
+	}
 	n, unlock := t.at(id)
 	defer unlock()
 	if n == nil {

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"path"
 	"slices"
-	"time"
 )
 
 // sectorSize is what a disk writes whole.
@@ -25,6 +24,9 @@ type Keep struct {
 
 	// Torn is how many bytes of the write after Until survive.
 	Torn int
+
+	// Zeros lets a file grow as if the torn write were complete.
+	Zeros bool
 
 	// Names keeps all names, and Data all that was written to files.
 	Names, Data bool
@@ -62,21 +64,12 @@ func (i *Image) Pending() []Pending {
 	return all
 }
 
-// Used returns how many bytes the files take, in whole blocks.
-func (i *Image) Used() int64 { return (&Disk{root: i.root}).used() }
-
-// File describes a file of an image.
-type File struct {
-	Used     int64
-	Modified time.Time
-}
-
-// Files returns the files that a running process would see, by path.
-func (i *Image) Files() map[string]File {
+// Files returns the size of each file that a running process would see, by path.
+func (i *Image) Files() map[string]int64 {
 	found, _ := (&Disk{root: i.root}).files()
-	files := make(map[string]File, len(found))
+	files := make(map[string]int64, len(found))
 	for _, f := range found {
-		files[f.path] = File{int64(len(f.node.now.blocks)) * blockSize, f.node.modified}
+		files[f.path] = f.node.now.written()
 	}
 	return files
 }
@@ -120,6 +113,9 @@ func (k Keep) settle(n *node) {
 			w.apply(&n.kept)
 		case w.seq == k.Until+1 && !w.resize && k.Torn > 0:
 			n.kept.write(w.data[:min(k.Torn, len(w.data))], w.off)
+			if k.Zeros {
+				n.kept.size = max(n.kept.size, w.off+int64(len(w.data)))
+			}
 		}
 	}
 	n.writes = nil

@@ -16,8 +16,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Mounted serves disks, each in the directory of its name below the mount point. Disks
-// can be added but not removed, except by unmounting.
+// Mounted serves disks, each in the directory of its name below the mount point.
 type Mounted struct {
 	dir     string
 	server  *fuse.Server
@@ -96,6 +95,29 @@ func keepFromChildren() {
 
 // Attach serves d in the directory name, which must not have served another disk.
 func (m *Mounted) Attach(name string, d *Disk) { m.tree.attach(name, d) }
+
+// Remove stops serving the disk of that name, and makes the kernel release it.
+func (m *Mounted) Remove(name string) {
+	m.tree.mu.Lock()
+	delete(m.tree.disks, name)
+	m.tree.mu.Unlock()
+	m.server.EntryNotify(fuse.FUSE_ROOT_ID, name) // it fails if the kernel has forgotten the name
+}
+
+// DropCache makes the kernel forget the contents of d's files, so that reads reach the disk.
+func (m *Mounted) DropCache(d *Disk) {
+	var files []uint64
+	m.tree.mu.Lock()
+	for n, id := range m.tree.ids {
+		if n.disk == d && !n.dir {
+			files = append(files, id)
+		}
+	}
+	m.tree.mu.Unlock()
+	for _, id := range files {
+		m.server.InodeNotify(id, 0, 0) // it fails if the kernel has forgotten the file
+	}
+}
 
 // Refused names a feature that a process asked for and that the file system lacks, or
 // returns "".

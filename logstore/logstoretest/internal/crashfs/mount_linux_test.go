@@ -272,7 +272,7 @@ func TestFailedSyncLosesData(t *testing.T) {
 	must(t, err)
 	_, err = f.WriteAt([]byte("new"), 0)
 	must(t, err)
-	disk.Watch(func(op crashfs.Op) syscall.Errno {
+	disk.Watch(func(op crashfs.Op, _ string) syscall.Errno {
 		if op == crashfs.OpSync {
 			return syscall.EIO
 		}
@@ -291,24 +291,30 @@ func TestFailedSyncLosesData(t *testing.T) {
 	}
 }
 
-func TestFullDisk(t *testing.T) {
+func TestShortWriteAndFailedRead(t *testing.T) {
 	attach := mount(t)
 	disk := crashfs.NewDisk()
-	dir := attach(disk)
-	put(t, dir+"/a", "x", 0, true)
-	disk.Limit(2 * 4096)
-	put(t, dir+"/a", "y", 4096, true)
-	f, err := os.OpenFile(dir+"/a", os.O_RDWR, 0)
+	f, err := os.Create(attach(disk) + "/a")
 	must(t, err)
-	if _, err := f.WriteAt([]byte("z"), 2*4096); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("a third block: got %v, want ENOSPC", err)
+	disk.Watch(func(crashfs.Op, string) syscall.Errno { return crashfs.Short })
+	if n, err := syscall.Write(int(f.Fd()), []byte("ab")); n != 1 || err != nil {
+		t.Errorf("a short write: got %d, %v, want 1 byte", n, err)
 	}
-	if err := syscall.Fallocate(int(f.Fd()), 0, 0, 3*4096); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("allocating it: got %v, want ENOSPC", err)
+	disk.Watch(nil)
+	must(t, f.Close())
+	for _, failing := range []crashfs.Op{crashfs.OpLookup, crashfs.OpRead} {
+		cold := disk.Image().Running()
+		dir := attach(cold)
+		cold.Watch(func(op crashfs.Op, file string) syscall.Errno {
+			if op == failing && file == "a" {
+				return syscall.EIO
+			}
+			return 0
+		})
+		if _, err := os.ReadFile(dir + "/a"); !errors.Is(err, syscall.EIO) {
+			t.Errorf("a failed %s: got %v, want EIO", failing, err)
+		}
 	}
-	_, err = f.WriteAt([]byte("z"), 4000)
-	must(t, err, f.Close(), os.Remove(dir+"/a"))
-	put(t, dir+"/b", "z", 4096, true)
 }
 
 func TestFlipChangesOneBit(t *testing.T) {

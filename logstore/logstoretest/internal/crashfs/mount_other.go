@@ -17,6 +17,12 @@ func Mount(string) (*Mounted, error) {
 // Attach is never called, because nothing is mounted.
 func (*Mounted) Attach(string, *Disk) {}
 
+// Remove is never called, because nothing is mounted.
+func (*Mounted) Remove(string) {}
+
+// DropCache is never called, because nothing is mounted.
+func (*Mounted) DropCache(*Disk) {}
+
 // AllowOwnAccess is never called, because nothing is mounted.
 func (*Mounted) AllowOwnAccess() error { return nil }
 

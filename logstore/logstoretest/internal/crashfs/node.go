@@ -1,6 +1,7 @@
 package crashfs
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 // (kept, keptNames) plus all later changes, except after a failed sync.
 type node struct {
 	disk     *Disk
+	name     string // the latest, for messages
 	dir      bool
 	perm     uint32
 	links    uint32
@@ -101,7 +103,7 @@ func (c *copier) copy(n *node) *node {
 	if done, ok := c.made[n]; ok {
 		return done
 	}
-	twin := &node{disk: c.disk, dir: n.dir, perm: n.perm, links: n.links, modified: n.modified, syncedAt: n.syncedAt}
+	twin := &node{disk: c.disk, name: n.name, dir: n.dir, perm: n.perm, links: n.links, modified: n.modified, syncedAt: n.syncedAt}
 	c.made[n] = twin
 	twin.now, twin.kept = n.now.clone(), n.kept.clone()
 	twin.writes = n.writes[:len(n.writes):len(n.writes)]
@@ -180,7 +182,9 @@ func (c *content) write(p []byte, off int64) {
 			copy(block, c.blocks[off/blockSize])
 			copy(block[start:], p)
 		}
-		c.blocks[off/blockSize] = block
+		if !bytes.Equal(block, c.blocks[off/blockSize]) { // disks share what a store only writes again
+			c.blocks[off/blockSize] = block
+		}
 		off += int64(n)
 		p = p[n:]
 	}

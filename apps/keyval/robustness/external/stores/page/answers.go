@@ -35,7 +35,7 @@ func storeAnswers() []answer {
 			"`boltstore` decodes each entry into new buffers",
 		}, {
 			"raft-boltdb",
-			[]string{"cuts", "disk errors", "full disk", "large batches", "file changes"},
+			[]string{"cuts", "disk errors", "full disk"},
 			"the name of a new file is never synced: a power failure may lose the whole log. POSIX leaves that to the program; ext4 happens to do it",
 			"`boltstore` creates the file under a temporary name, syncs it, renames it and syncs the directory",
 		}, {
@@ -90,7 +90,7 @@ func storeAnswers() []answer {
 			"`walstore` locks the directory, and fails immediately",
 		}, {
 			"raft-wal",
-			[]string{"cuts", "torn writes", "large batches", "file changes"},
+			[]string{"cuts", "torn writes"},
 			"a power failure while a segment is sealed leaves a log that opens and refuses every append",
 			"`walstore` finishes or undoes the sealing when it opens",
 		}, {
@@ -100,7 +100,7 @@ func storeAnswers() []answer {
 			"the [guard](../log-stores.md#the-guard) gives each entry a checksum, and verifies it",
 		}, {
 			"badger",
-			[]string{"cuts", "torn writes", "disk errors", "large batches", "file changes"},
+			[]string{"cuts", "torn writes", "disk errors"},
 			"the name of a new file is never synced, nor is its size: after a power failure badger does not open, because a table is missing or a file is empty. POSIX leaves that to the program; ext4 happens to do it",
 			"no store is built on badger",
 		}, {
@@ -110,7 +110,7 @@ func storeAnswers() []answer {
 			"as above",
 		}, {
 			"badger",
-			[]string{"batch-large"},
+			[]string{"random-batches"},
 			"it refuses a transaction of 16 MiB, so a store on it would have to split large batches",
 			"as above",
 		}, {

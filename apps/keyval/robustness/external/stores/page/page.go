@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -15,8 +14,9 @@ var shipped = []string{"bolt", "wal", "pebble", "sqlite", "inmem"}
 // page returns the text of docs/bench/log-stores.md.
 func page(c logstoretest.Card) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, intro, c.Measured, c.Seeds, c.Cuts)
+	b.WriteString("# Log store scorecard\n\n")
 	verdicts(&b, c)
+	fmt.Fprintf(&b, method, c.Measured, c.Seeds)
 	b.WriteString(faultsIntro)
 	faults(&b, c)
 	return b.String()
@@ -26,26 +26,47 @@ func row(b *strings.Builder, cells ...string) {
 	fmt.Fprintf(b, "| %s |\n", strings.Join(cells, " | "))
 }
 
-// verdicts names the stores that pass.
+// verdicts writes a row for each store, with the checks that it passed.
 func verdicts(b *strings.Builder, c logstoretest.Card) {
-	var passing []string
+	parts := []string{"cuts", "torn writes", "disk errors", "full disk", "SafeRestart"}
+	row(b, "store", "verdict", "Raft's rules", "power cuts", "torn writes", "disk errors", "full disk", "restarts")
+	b.WriteString("|---|---|--:|--:|--:|--:|--:|--:|\n")
 	for _, s := range c.Stores {
-		if s.MeetsContract() {
-			passing = append(passing, title(s))
+		verdict := "not checked"
+		switch {
+		case len(s.Faults()) > 0:
+			verdict = "fails"
+		case s.MeetsContract() && s.Volatile:
+			verdict = "follows the rules, but keeps nothing on disk"
+		case s.MeetsContract():
+			verdict = "passes"
 		}
-	}
-	fmt.Fprintf(b, "These pass: %s.\n", strings.Join(passing, ", "))
-	noted := make(map[string][]string)
-	for _, s := range c.Stores {
-		for _, part := range s.Crashes {
-			if part.Note != "" {
-				noted[part.Note] = append(noted[part.Note], title(s))
+		var kept, rules int
+		for _, r := range s.Rules {
+			if !r.Advice && r.Outcome != logstoretest.Unsupported {
+				rules++
+			}
+			if !r.Advice && r.Outcome == logstoretest.Passed {
+				kept++
 			}
 		}
+		cells := []string{title(s), verdict, share(kept, rules)}
+		for _, name := range parts {
+			var part logstoretest.CrashResult
+			if i := slices.IndexFunc(s.Crashes, func(c logstoretest.CrashResult) bool { return c.Part == name }); i >= 0 {
+				part = s.Crashes[i]
+			}
+			cells = append(cells, share(part.Passed(), part.Checks))
+		}
+		row(b, cells...)
 	}
-	for _, note := range slices.Sorted(maps.Keys(noted)) {
-		fmt.Fprintf(b, "\n%s %s.\n", strings.Join(noted[note], ", "), note)
+}
+
+func share(passed, checks int) string {
+	if checks == 0 {
+		return "–"
 	}
+	return fmt.Sprintf("%d of %d", passed, checks)
 }
 
 // faults writes a row for each answer to a fault.
@@ -73,12 +94,10 @@ func title(s logstoretest.Verdict) string {
 
 // The fixed text of the page, between its tables.
 
-const intro = `# Log store scorecard
+const method = `
+The table has each log store as published, and in bold as keyval ships it, with the checks of the [conformance kit](../custom-backends.md#test-a-log-store) that it passed. ` + "`make scorecard`" + ` wrote this page on %s, from %d seeds. The [full results](../../apps/keyval/robustness/external/stores/page/results.json) have every rule and example failures.
 
-Each log store as published, and in bold as keyval ships it, checked with the [conformance kit](../custom-backends.md#test-a-log-store). ` + "`make scorecard`" + ` wrote this page on %s, from %d runs with %d power cuts each. The [full results](../../apps/keyval/robustness/external/stores/page/results.json) have every rule and example failures.
-
-A store passes if it follows the rules that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk, also in large batches and where it changes files. It must also make durable what it finds after a restart. The simulated disk keeps only what POSIX promises. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares their speed.
-
+A store passes if it follows the [rules](../reference/log-store-rules.md) that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk. It must also make durable what it finds after a restart. The simulated disk keeps only what POSIX promises. The number of checks depends on the system calls that a store makes, and a seed ends a kind of fault after eight failures. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares the stores' speed.
 `
 
 const faultsIntro = `
