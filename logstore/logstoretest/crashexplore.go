@@ -72,6 +72,7 @@ type trial struct {
 	key    string // its sort, and the size and circumstances of its step
 	sort   string // its signature and its fault
 	rare   bool
+	first  bool // it is the most telling of the trials at its point
 	vital  bool // if it is rare, it runs even when the reserve is spent
 	strike bool // it counts only if the fault of a step happens
 }
@@ -134,9 +135,17 @@ var errorsAt = map[crashfs.Op][]fault{
 	crashfs.OpWrite:   {{errno: syscall.EIO}, {errno: syscall.EIO, short: true, lasting: true}, {errno: syscall.ENOSPC, short: true, lasting: true}, {short: true}},
 	crashfs.OpName:    {{errno: syscall.EIO}, {errno: syscall.ENOSPC}},
 	crashfs.OpSync:    {{errno: syscall.EIO}, {errno: syscall.ENOSPC}},
-	crashfs.OpSyncDir: {{errno: syscall.EIO}},
+	crashfs.OpSyncDir: {{errno: syscall.EIO}, {errno: syscall.ENOSPC}},
 	crashfs.OpRead:    {{errno: syscall.EIO, twice: true}, {errno: syscall.EIO, lasting: true}}, // the kernel repeats a read that fails once
 	crashfs.OpLookup:  {{errno: syscall.EIO}, {errno: syscall.EIO, twice: true}},
+}
+
+// restartsAfter reports whether a fault leaves a file with other contents than the disk has, or half a record.
+func restartsAfter(f fault) bool {
+	if f.errno == syscall.ENOSPC {
+		return f.short
+	}
+	return f.op == crashfs.OpSync || f.op == crashfs.OpSyncDir
 }
 
 // candidates returns the trials of the step that are new.
@@ -179,11 +188,16 @@ func (e *explorer) candidates() (all []trial) {
 			if s.kind == stepClose {
 				begin = slices.Insert(begin, 1, e.small(stepAppend))
 			}
-			add(p.signature, fmt.Sprint("error", i), t, begin, e.afterError(), cut(loseAll), recovered())
+			more := e.afterError()
+			if t.first = i == 0; t.first { // another deletion or vote may repair the store
+				more = []step{e.small(stepAppend), e.small(stepAppend)}
+			}
+			add(p.signature, fmt.Sprint("error", i), t, begin, more, cut(loseAll), recovered())
+			t.first = false
 			if i == 0 && p.at.op < crashfs.OpRead && s.kind != stepOpen { // a later write may make up for an ignored error
 				add(p.signature, "error and cut", t, begin, cut(loseAll))
 			}
-			if restarts && (f.op == crashfs.OpSync || f.op == crashfs.OpSyncDir || f.lasting && t.part == fullPart) {
+			if restarts && restartsAfter(f) {
 				add(p.signature, fmt.Sprint("restart", i), t, begin, pick(e.g.Rand, nil, e.afterError()), restart(pick(e.g.Rand, stepKill, stepClose)), cut(loseAll))
 			}
 		}
@@ -195,17 +209,17 @@ func (e *explorer) candidates() (all []trial) {
 		t.from.steps = append(slices.Clip(e.before.steps), stopped)
 		t.from.history = append(slices.Clip(e.before.history), e.inFlight.history[len(e.before.history)]+p.at.describe(p.file))
 		for i, l := range e.losses(p.image) {
-			if t.part = cutsPart; l == tornWrite {
+			if t.part, t.first = cutsPart, i == 0; l == tornWrite {
 				t.part = tornPart
 			}
 			add(p.signature, fmt.Sprint("cut", l, i), t, cut(l), e.afterCrash())
 		}
-		if t.part = cutsPart; restarts && len(p.image.Pending()) > 0 {
+		if t.part, t.first = cutsPart, false; restarts && len(p.image.Pending()) > 0 {
 			add(p.signature, "kill", t, restart(stepKill), cut(loseAll))
 			add(p.signature, "kill and write", t, restart(stepKill), e.afterCrash())
 		}
 	}
-	slices.SortStableFunc(shuffled(e.g.Rand, all...), func(a, b trial) int { return e.tried[a.sort] - e.tried[b.sort] })
+	slices.SortStableFunc(shuffled(e.g.Rand, all...), func(a, b trial) int { return e.rank(a) - e.rank(b) })
 	if e.acked != nil {
 		u, others := e.acked.image.Unsynced(), len(all)
 		signature := numbersInName.ReplaceAllString(fmt.Sprint(slices.Sorted(maps.Keys(e.counts)), min(len(u.Names), 2), u.Data), "#")
@@ -216,6 +230,14 @@ func (e *explorer) candidates() (all []trial) {
 		all = slices.Concat(all[others:], all[:others]) // these show a missing sync, so they come first
 	}
 	return all
+}
+
+// rank is low for a trial that should come early, in case the budget does not pay for all.
+func (e *explorer) rank(t trial) int {
+	if t.first {
+		return 2 * e.tried[t.sort]
+	}
+	return 2*e.tried[t.sort] + 1
 }
 
 // losses returns the power cuts that make a difference to an image.
@@ -278,7 +300,7 @@ func (e *explorer) explore(w workload, seed uint64, budget int64) (changes int, 
 		named, e.named = e.named, false
 		return named
 	})
-	e.allowance, e.reserve = 0, budget*3/4
+	e.allowance, e.reserve = 0, budget*4/5
 	r := sim.begin(progress{model: newModel()}, crashfs.NewDisk())
 	defer sim.kill()
 	large := make(map[string]int64)
@@ -297,7 +319,7 @@ func (e *explorer) explore(w workload, seed uint64, budget int64) (changes int, 
 				changes++
 				maps.Copy(large, sim.disk.Image().Files())
 			}
-			e.allowance += budget / 4 / steps
+			e.allowance += budget / 5 / steps
 			e.tryCandidates()
 		}
 	}
@@ -319,13 +341,14 @@ func (e *explorer) interrupted(s step) []step {
 }
 
 func (e *explorer) tryCandidates() {
-	k, share := e.k, e.reserve/2
+	k, had := e.k, e.reserve
 	for _, t := range e.candidates() {
 		part := k.part(t.part)
 		if len(part.Failures) >= maxFailures || k.stopped() {
 			continue
 		}
-		reserved := t.rare && (share > 0 || t.vital)
+		// One step gets only a part of the reserve.
+		reserved := t.rare && (t.vital || e.reserve > had*3/4 || t.first && e.reserve > had/3)
 		if !reserved && e.allowance <= 0 && part.Checks > 0 {
 			continue
 		}
@@ -333,8 +356,11 @@ func (e *explorer) tryCandidates() {
 		e.tried[t.key]++
 		e.tried[t.sort]++
 		k.try(e.trials, t)
+		if e.large {
+			k.spent += largeOverhead
+		}
 		if cost := k.spent - before; reserved {
-			share, e.reserve = share-cost, e.reserve-cost
+			e.reserve -= cost
 		} else {
 			e.allowance -= cost
 		}
@@ -401,7 +427,8 @@ const (
 	fullSize = 140
 
 	// A trial costs the bytes that it reads and writes, and each cut buys bytesPerCut.
-	bytesPerCut = 16 << 20
+	bytesPerCut   = 16 << 20
+	largeOverhead = 8 << 20 // of a trial with a large log
 
 	maxFailures = 8 // of one part, after which more would say nothing new
 	maxHangs    = 2
