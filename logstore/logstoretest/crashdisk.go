@@ -36,7 +36,7 @@ type fault struct {
 	// errno is what the operation returns. Without it and short, the process stops there.
 	errno   syscall.Errno
 	short   bool // a write takes only some of its bytes
-	twice   bool // the next operation of its kind fails too
+	twice   bool // the next such operation on the file fails too
 	lasting bool // later operations of the step fail too
 }
 
@@ -224,7 +224,7 @@ func (sim *simulation) during(r *run, s step, inFlight *model, do func() error) 
 	f, counts := s.fault, make(map[crashfs.Op]int)
 	var stopped *crashfs.Image
 	var stoppedAt model
-	var happened string
+	var happened, failing string
 	if f.nth > 0 && f.stops() {
 		stoppedAt = inFlight.clone()
 	}
@@ -239,7 +239,7 @@ func (sim *simulation) during(r *run, s step, inFlight *model, do func() error) 
 		counts[op]++
 		sim.explorer.observe(op, counts[op], file)
 		if op == f.op && counts[op] == f.nth {
-			if happened = f.describe(file); f.stops() {
+			if happened, failing = f.describe(file), file; f.stops() {
 				stopped = sim.disk.ImageLocked()
 				return 0
 			}
@@ -251,7 +251,11 @@ func (sim *simulation) during(r *run, s step, inFlight *model, do func() error) 
 			}
 			return f.errno
 		}
-		if f.twice && op == f.op && counts[op] == f.nth+1 || happened != "" && f.repeats(op) && sim.faults.Add(1) < maxErrors {
+		if f.twice && op == f.op && file == failing {
+			failing = ""
+			return f.errno
+		}
+		if happened != "" && f.repeats(op) && sim.faults.Add(1) < maxErrors {
 			return f.errno
 		}
 		return 0

@@ -105,8 +105,11 @@ func (e *explorer) observe(op crashfs.Op, nth int, file string) {
 	}
 	this := fmt.Sprint(op, " ", numbersInName.ReplaceAllString(file, "#"))
 	signature, often := this, 1
-	if op < crashfs.OpRead && !e.step.beside { // concurrent calls come in any order
-		if signature = e.previous + ", " + this; this != e.previous || op != crashfs.OpWrite {
+	if !e.step.beside { // concurrent calls come in any order
+		signature = e.previous + ", " + this
+	}
+	if op < crashfs.OpRead { // the number of reads depends on the kernel's cache
+		if !e.step.beside && (this != e.previous || op != crashfs.OpWrite) {
 			often = 3
 		}
 		e.previous = this

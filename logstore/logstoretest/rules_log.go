@@ -19,7 +19,7 @@ func logRules() []Rule {
 		{Name: "one-entry", Description: "an entry stored with StoreLog can be read back", Source: "api.go:BootstrapCluster", check: oneEntry},
 		{Name: "log-miss", Description: "GetLog after the end of the log returns raft.ErrLogNotFound, unwrapped", Source: "replication.go:replicateTo", check: logMiss},
 		{Name: "miss-extremes", Description: "GetLog of index 0 or of the maximum uint64 returns raft.ErrLogNotFound, unwrapped", Source: promised, check: missExtremes},
-		{Name: "first-index", Description: "a log may start at any index, as it does after a snapshot", Reason: "A node that received a snapshot continues from the snapshot's index.", Source: "raft.go:appendEntries", check: beginsAnywhere},
+		{Name: "first-index", Description: "a log may start at any index, as it does after a snapshot", Source: "raft.go:appendEntries", check: beginsAnywhere},
 		{Name: "batch", Description: "all entries of a batch can be read back", Source: "raft.go:dispatchLogs", check: storedTogether(10)},
 		{Name: "empty-batch", Description: "storing an empty batch succeeds and changes nothing", Source: "logstore/logstore.go:Store", check: emptyBatch},
 	}
