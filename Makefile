@@ -77,7 +77,8 @@ fmt: tools-lint ## format the Go source
 generate: tools-buf tools-generate ### generate Go from the .proto files
 	PATH="$$CLONE/bin/tools/generate:$$PATH" bin/tools/buf/buf generate
 
-reference: ## generate docs/reference from the program and openapi.json
+reference: ## generate docs/reference from the program, openapi.json and the kits
+	$(GO) test ./apps/keyval/robustness/external/rules -count=1 -update
 	$(GO) test ./apps/keyval/internal/cli/manual/reference -count=1 -run TestReference -update
 
 tidy: ## complete each go.mod and go.sum (plain go mod tidy cannot)

@@ -15,6 +15,7 @@ require (
 	github.com/forkbikash/keyval/apps/keyval/robustness v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/core v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/logstore v0.0.0-20270105103538-27f05649342a
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/storage v0.0.0-20270105103538-27f05649342a
 	github.com/forkbikash/keyval/storage/sqlitestore v0.0.0-20270105103538-27f05649342a
 	github.com/hashicorp/raft v1.7.3

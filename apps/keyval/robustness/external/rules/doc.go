@@ -1,0 +1,2 @@
+// Package rules has the test that generates the reference pages of the conformance kits' rules.
+package rules
