@@ -70,12 +70,17 @@ func (f *commentFilter) fill() {
 	counted := 0
 	for i := 0; i < len(chunk); i++ {
 		switch c := chunk[i]; {
-		case f.state == inString && c != '"' && c != '\\':
-			n := bytes.IndexAny(chunk[i:], `"\`)
-			if n < 0 {
-				n = len(chunk) - i
+		case f.state == inString && c != '"':
+			end := i
+			for ; end < len(chunk) && chunk[end] != '"'; end++ {
+				if chunk[end] == '\\' {
+					end++
+				}
 			}
-			f.text, i = append(f.text, chunk[i:i+n]...), i+n-1
+			if end > len(chunk) {
+				f.state, end = afterBackslash, len(chunk)
+			}
+			f.text, i = append(f.text, chunk[i:end]...), end-1
 		case f.state == afterSlash && c == '*':
 			f.from.lines.pass(chunk[counted:i])
 			f.state, f.line, f.text, counted = inBlockComment, f.from.lines.now(), append(f.text, ' '), i
@@ -104,10 +109,8 @@ func (f *commentFilter) convert(c byte) {
 		default:
 			f.code(c)
 		}
-	case inString:
-		if f.state, f.text = inCode, append(f.text, c); c == '\\' {
-			f.state = afterBackslash
-		}
+	case inString: // c is its closing quote
+		f.state, f.text = inCode, append(f.text, c)
 	case afterBackslash:
 		f.state, f.text = inString, append(f.text, c)
 	case inLineComment:

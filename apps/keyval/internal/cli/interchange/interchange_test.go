@@ -178,6 +178,8 @@ func TestRejectsInvalidInput(t *testing.T) {
 		"invalid UTF-8":              {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"caf\xe9\",\"value\":\"1\"}\n", "", 2, "-encoding"},
 		"half a surrogate pair":      {"{\"key\":\"a\",\n\"value\":\"\\ud83d\"}", "", 2, "surrogate"},
 		"a field twice":              {"{\"key\":\"a\",\"value\":\"1\",\n\"value\":\"2\"}", "", 2, "duplicate field"},
+		"a field twice in a header":  {"{\"header\":{\"revision\":1,\n\"revision\":2},\"kvs\":[]}", "", 2, "duplicate field"},
+		"half a pair in a version":   {`{"key":"a","value":"1","version":"\ud83d"}`, "", 1, "surrogate"},
 		"an unknown field":           {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"1\",\n\"ttl\":\"2\"}", "", 3, `unknown field "ttl"`},
 		"fields of another tool":     {"{\"key\":\"a\",\"value\":\"1\"}\n{\"key\":\"a\",\"value\":\"MQ==\",\"flags\":0}", "", 2, `unknown field "flags"`},
 		"a key twice":                {"{\"a\":\"1\",\n\"a\":\"2\"}", "", 2, "duplicate key"},

@@ -309,7 +309,7 @@ func (d *document) envelope(name string, c jsontext.Kind, line int) error {
 	if !slices.Contains(envelopeFields, name) {
 		return refusef(line, "unknown field %q", name)
 	}
-	text, err := d.in.value()
+	text, err := d.in.checkedValue()
 	if err != nil {
 		return err
 	}

@@ -94,6 +94,18 @@ func (in *jsonInput) value() (jsontext.Value, error) {
 	return in.text[end-len(text) : end : end], nil // the decoder reuses its buffer
 }
 
+// checkedValue is value for one that may never be decoded, but must not be ambiguous.
+func (in *jsonInput) checkedValue() (jsontext.Value, error) {
+	text, err := in.value()
+	if err != nil || !bytes.ContainsAny(text, `{[\`) {
+		return text, err
+	}
+	if err := jsoncheck.Check(text); err != nil {
+		return nil, refusef(in.lineAt(in.InputOffset()-int64(len(text)))+jsoncheck.LineOf(text, err)-1, "%v", err)
+	}
+	return text, nil
+}
+
 // refusal converts an error of the decoder.
 func (in *jsonInput) refusal(err error) error {
 	wrong, ok := errors.AsType[*jsontext.SyntacticError](err)
@@ -205,7 +217,11 @@ func (in *jsonInput) fields() (_ []field, line int, err error) {
 		case len(in.record) == maxFields:
 			return refusef(line, "%v", jsoncheck.ErrTooManyFields)
 		}
-		f.value, err = in.value()
+		if f.folded == "value" { // which is always decoded, and may be large
+			f.value, err = in.value()
+		} else {
+			f.value, err = in.checkedValue()
+		}
 		in.record = append(in.record, f)
 		return err
 	})
