@@ -80,7 +80,7 @@ func TestGuidesShowTestedCode(t *testing.T) {
 // The pages show the files of this package that the Go guide lacks. Their other code is from the
 // modules in examples, which compile and test it.
 func TestPagesShowThisPackage(t *testing.T) {
-	blocks := goBlocks(t, "docs/custom-backends.md", "docs/embedding.md", "docs/reference/backends.md", "bench/README.md")
+	blocks := goBlocks(t, "docs/custom-backends.md", "docs/embedding.md", "bench/README.md")
 	for _, name := range glob(t, "*.go") {
 		if name == "doc.go" || strings.HasSuffix(name, "_test.go") || inGoGuide(t, name) {
 			continue

@@ -1,5 +1,5 @@
 // Package features lists what a log store or a transport can offer beyond its contract, and what a node
-// loses without it. keyval doctor reports from these tables, and a test keeps docs/reference/backends.md
+// loses without it. keyval doctor reports from these tables, and a test keeps docs/custom-backends.md
 // equal to them.
 package features
 

@@ -15,7 +15,7 @@ import (
 )
 
 func TestManualHasTheTables(t *testing.T) {
-	page, err := os.ReadFile("../../../../../docs/reference/backends.md")
+	page, err := os.ReadFile("../../../../../docs/custom-backends.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestManualHasTheTables(t *testing.T) {
 			fmt.Fprintf(&want, "| %s | %s | %s | %s |\n", f.name, f.cost, f.remedy, checked)
 		}
 		if !strings.Contains(text, want.String()+"\n") {
-			t.Errorf("backends.md lacks this table, apart from backquotes:\n%s", &want)
+			t.Errorf("custom-backends.md lacks this table, apart from backquotes:\n%s", &want)
 		}
 	}
 }
