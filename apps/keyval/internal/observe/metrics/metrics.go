@@ -119,7 +119,8 @@ func (m *Metrics) Handler(s Source) http.Handler {
 
 // Descriptions returns the descriptions of all metrics that a node can serve, for the manual.
 func Descriptions() []*prometheus.Desc {
-	all := append(newGauges(Source{}).descs, prefixBytes, prefixKeys, prefixWrites, prefixGrowth, prefixesAtMax)
+	all := []*prometheus.Desc{prefixBytes, prefixKeys, prefixWrites, prefixGrowth, prefixesAtMax}
+	all = append(all, newGauges(Source{}).descs...)
 	registered := make(chan *prometheus.Desc)
 	go func() {
 		defer close(registered)
