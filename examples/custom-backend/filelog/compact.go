@@ -26,8 +26,16 @@ func (s *Store) compact() error {
 	if err := s.publish(content); err != nil {
 		return s.fail(err)
 	}
-	old := s.file
-	if err := errors.Join(s.load(), old.Close()); err != nil {
+	// If the new file cannot be loaded, reads must go on with the old one, and not find an empty log.
+	old, fresh := s.file, &Store{dir: s.dir}
+	if err := fresh.load(); err != nil {
+		if fresh.file != nil {
+			err = errors.Join(err, fresh.file.Close())
+		}
+		return s.fail(err)
+	}
+	s.file, s.size, s.state = fresh.file, fresh.size, fresh.state
+	if err := old.Close(); err != nil {
 		return s.fail(err)
 	}
 	return nil
