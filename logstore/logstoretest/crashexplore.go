@@ -200,7 +200,7 @@ func (e *explorer) candidates() (all []trial) {
 			if i == 0 && p.at.op < crashfs.OpRead && s.kind != stepOpen { // a later write may make up for an ignored error
 				add(p.signature, "error and cut", t, begin, cut(loseAll))
 			}
-			if restarts && restartsAfter(f) {
+			if t.part = restartPart; restarts && restartsAfter(f) {
 				add(p.signature, fmt.Sprint("restart", i), t, begin, pick(e.g.Rand, nil, e.afterError()), restart(pick(e.g.Rand, stepKill, stepClose)), cut(loseAll))
 			}
 		}
@@ -217,7 +217,7 @@ func (e *explorer) candidates() (all []trial) {
 			}
 			add(p.signature, fmt.Sprint("cut", l, i), t, cut(l), e.afterCrash())
 		}
-		if t.part, t.first = cutsPart, false; restarts && len(p.image.Pending()) > 0 {
+		if t.part, t.first = restartPart, false; restarts && len(p.image.Pending()) > 0 {
 			add(p.signature, "kill", t, restart(stepKill), cut(loseAll))
 			add(p.signature, "kill and write", t, restart(stepKill), e.afterCrash())
 		}

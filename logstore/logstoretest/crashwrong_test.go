@@ -38,7 +38,7 @@ func TestCrashDamage(t *testing.T) {
 func findings(t *testing.T, open logstore.Opener, w workload) map[string]string {
 	t.Helper()
 	k := startCrash(t, open, AtomicVote, FailStop, SafeRestart)
-	k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 60, crashNumber(t, CrashSeedEnv, 1), false, 0, 4
+	k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 60, crashNumber(t, CrashSeedEnv, 1), false, 0, 3
 	check := k.faults
 	if w != nil {
 		check = func() {
@@ -115,7 +115,7 @@ func TestCrashDamageCatches(t *testing.T) {
 }
 
 func TestCrashFailureIsShrunk(t *testing.T) {
-	k := startCrash(t, openDiary(deletesInPieces))
+	k := startCrash(t, openDiary(ignoresErrors))
 	k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 40, 1, false, time.Hour, 1
 	got := fmt.Sprint(k.survey(k.faults, k.faultParts()...))
 	if n := strings.Count(got, stepPrefix); n == 0 || n > 8 {
