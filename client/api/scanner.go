@@ -22,6 +22,7 @@ type scanner struct {
 	at        int
 	unescaped []byte // the strings that had escapes
 	depth     int
+	room      int // how many more elements scanList may read
 	failed    bool
 }
 
@@ -119,6 +120,8 @@ func scanList[T any](s *scanner, element func(*T, *scanner)) []T {
 	}
 	list := []T{}
 	for ok := s.open('[', ']'); ok; ok = s.more(']') {
+		s.require(s.room > 0)
+		s.room--
 		list = append(list, *new(T))
 		element(&list[len(list)-1], s)
 	}

@@ -162,11 +162,15 @@ func (s *scanner) versions() (before, after *KeyValue) {
 	return before, after
 }
 
-// ScanTxnRequest is the fast path with which a node decodes a transaction. It reports false for one that is
-// invalid or unusual, such as with a field name in upper case; a JSON library must then decide.
-func ScanTxnRequest(text []byte) (t TxnRequest, ok bool) {
-	ok = scan(text, t.scan) && utf8.Valid(text)
-	return t, ok
+// ScanTxnRequest is the fast path with which a node decodes a transaction. It reports false for one that has
+// more than maxEntries comparisons and operations, is invalid, or is unusual, such as with a field name in
+// upper case. [UnmarshalRequest] must then decide.
+func ScanTxnRequest(text []byte, maxEntries int) (t TxnRequest, ok bool) {
+	ok = scan(text, func(s *scanner) {
+		s.room = maxEntries
+		t.scan(s)
+	})
+	return t, ok && utf8.Valid(text)
 }
 
 func (t *TxnRequest) scan(s *scanner) {

@@ -81,7 +81,10 @@ func TestScannerReadsAllFields(t *testing.T) {
 			},
 			Failure: []Operation{{Op: OpTxn, Txn: &TxnRequest{Success: []Operation{{Op: OpDeleteRange, Prefix: text}}}}},
 		}
-		if got, ok := ScanTxnRequest(mustMarshal(t, want)); !ok || !reflect.DeepEqual(got, want) {
+		if _, ok := ScanTxnRequest(mustMarshal(t, want), 7); ok {
+			t.Error("8 entries were scanned, want at most 7")
+		}
+		if got, ok := ScanTxnRequest(mustMarshal(t, want), 8); !ok || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v, want %+v", got, ok, want)
 		}
 	}
@@ -101,7 +104,7 @@ func FuzzScanTxnRequest(f *testing.F) {
 		f.Add(`{"compare":[{"key":"a","op":"=","target":` + operand + `}]}`)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		got, ok := ScanTxnRequest([]byte(text))
+		got, ok := ScanTxnRequest([]byte(text), len(text))
 		if !ok {
 			return
 		}

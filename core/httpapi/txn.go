@@ -25,19 +25,7 @@ const shortestWrite = `{"op":"delete","key":"k"}`
 
 // postTxn applies one of a transaction's branches.
 func (h *Handler) postTxn(w *response, r *http.Request, bulk bool, body []byte) (proposal, error) {
-	l, entries := h.node.Limits(), jsoncheck.Measure(body).Elements
-	most := l.TxnEntries()
-	if bulk {
-		most += len(body) / len(shortestWrite)
-	}
-	if entries > most {
-		return proposal{}, tooLarge(codeTooManyOperations, "the transaction has %d comparisons and operations: compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes)", entries, l.Operations)
-	}
-	if err := h.memory.reserveEntries(w, r, body, entries); err != nil {
-		return proposal{}, err
-	}
-	defer h.memory.beginDecoding(body)()
-	txn, err := decodeTxn(body, l, bulk)
+	txn, err := h.readTxn(w, r, bulk, body)
 	if err != nil {
 		return proposal{}, err
 	}
@@ -49,17 +37,52 @@ func (h *Handler) postTxn(w *response, r *http.Request, bulk bool, body []byte) 
 	return proposal{command: c, reply: reply}, nil
 }
 
+// readTxn decodes a transaction within the limits on its entries and on memory.
+func (h *Handler) readTxn(w *response, r *http.Request, bulk bool, body []byte) (*commandpb.Txn, error) {
+	l := h.node.Limits()
+	if len(body) > largeBody {
+		// A few large values are within both limits. Counting them first would take as long as decoding them.
+		end := h.memory.beginDecoding(body)
+		t, ok := api.ScanTxnRequest(body, min(l.TxnEntries(), len(body)/entryMemory))
+		if end(); ok {
+			return checkedTxn(&t, l, bulk)
+		}
+	}
+	entries := jsoncheck.Measure(body).Elements
+	most := l.TxnEntries()
+	if bulk {
+		most += len(body) / len(shortestWrite)
+	}
+	if entries > most {
+		return nil, tooLarge(codeTooManyOperations, "the transaction has %d comparisons and operations: compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes)", entries, l.Operations)
+	}
+	if err := h.memory.reserveEntries(w, r, body, entries); err != nil {
+		return nil, err
+	}
+	defer h.memory.beginDecoding(body)()
+	return decodeTxn(body, l, bulk)
+}
+
 const txnExample = `send a JSON object such as {"compare":[{"key":"a","target":"exists","op":"=","value":false}],"success":[{"op":"put","key":"a","value":"1"}]}`
 
 // decodeTxn reads the body of POST /txn.
 func decodeTxn(body []byte, l fsm.Limits, bulk bool) (*commandpb.Txn, error) {
-	t, ok := api.ScanTxnRequest(body)
-	var invalid error
-	if !ok {
-		t, invalid = decodeSteps(body)
+	t, ok := api.ScanTxnRequest(body, len(body))
+	if ok {
+		return checkedTxn(&t, l, bulk)
 	}
-	txn, err := convertTxn("", &t, l)
-	if err = cmp.Or(err, invalid); err != nil { // that of the first step
+	t, err := decodeSteps(body)
+	if err != nil {
+		_, earlier := convertTxn("", &t, l) // report the first step that is invalid
+		return nil, cmp.Or(earlier, err)
+	}
+	return checkedTxn(&t, l, bulk)
+}
+
+// checkedTxn converts and checks a top-level transaction.
+func checkedTxn(t *api.TxnRequest, l fsm.Limits, bulk bool) (*commandpb.Txn, error) {
+	txn, err := convertTxn("", t, l)
+	if err != nil {
 		return nil, err
 	}
 	txn.Bulk = bulk
