@@ -90,7 +90,7 @@ func TestScorecard(t *testing.T) {
 		if found.Advice == rule.RequiredByRaft() {
 			t.Errorf("%s: got %+v, want only advice marked as such", rule.Name, found)
 		}
-		if want := map[string]Outcome{"request-vote": Broken, "request-vote-answer": Broken, "append-entries": Passed, "pipeline-order": Unsupported, "strangers": Unsupported}[rule.Name]; want != "" && found.Outcome != want {
+		if want := map[string]Outcome{"together": Broken, "random": Broken, "encode-peer": Passed, "pipeline-close": Unsupported, "strangers": Unsupported}[rule.Name]; want != "" && found.Outcome != want {
 			t.Errorf("%s: got %+v, want %s", rule.Name, found, want)
 		}
 	}

@@ -9,8 +9,7 @@
 // [Run] checks a table of rules, each with its own nodes on this machine. Each rule has a
 // name, a description, and the function that misbehaves if the rule is broken. Rules that
 // Raft does not rely on are advice: they are reported, and fail a test only if [RunWith] is
-// told to be strict. [RunAt] is for transports whose addresses are not HOST:PORT. [Bench]
-// benchmarks one transport, and [BenchCompare] several side by side.
+// told to be strict. [RunAt] is for transports whose addresses are not HOST:PORT.
 //
 // The last rules generate their steps from a seed. Several nodes send requests, pipelines and
 // snapshots of all sizes at once, respond late or with errors, restart and change their addresses. A

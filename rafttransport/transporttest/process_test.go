@@ -129,20 +129,3 @@ func TestMissingFeatureBreaksOneRule(t *testing.T) {
 		})
 	}
 }
-
-// A transport that reports success for unanswered requests breaks the deadline rule once
-// per request. The bubble fails the test if the check leaves a goroutine blocked.
-func TestDeadlineLeavesNoGoroutine(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		open := sends(func(_ *twisted, c call) error {
-			_ = c.send() // hiding the timeout is the bug
-			return nil
-		})(new(memtransport.Network))
-		err := Rule{check: deadline}.Check(names(), open)
-		for _, e := range exchanges() {
-			if err == nil || !strings.Contains(err.Error(), e.name+": ") {
-				t.Errorf("got %v, want a failure for %s", err, e.name)
-			}
-		}
-	})
-}

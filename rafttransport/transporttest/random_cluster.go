@@ -130,7 +130,7 @@ func (c *cluster) run(nodes int, steps []*step) {
 			c.begin(&group, s, until)
 		}
 		group.Wait()
-		if slices.ContainsFunc(steps[:n], func(s *step) bool { return s.fault == held || s.fault == unread }) {
+		if slices.ContainsFunc(steps[:n], func(s *step) bool { return s.fault == held || s.fault == unread || s.fault == shortened }) {
 			end = time.Now().Add(budget)
 		}
 		steps = steps[n:]
@@ -164,7 +164,9 @@ func (c *cluster) begin(group *sync.WaitGroup, s *step, until time.Time) {
 func (c *cluster) watch(s *step, what string, do func()) {
 	defer c.recoverPanic()
 	limit := c.patience * 7 / 10
-	hangs := time.AfterFunc(limit, func() { c.fail(s, fmt.Errorf("%w: %s is still blocked after %v", errHangs, what, limit)) })
+	hangs := time.AfterFunc(limit, func() {
+		c.fail(s, fmt.Errorf("%w: %s is still blocked after %v, but must fail within a minute", errHangs, what, limit))
+	})
 	defer hangs.Stop()
 	do()
 }
@@ -181,7 +183,7 @@ func (c *cluster) open(i int) error {
 		return err
 	}
 	m := &member{node: n, halted: make(chan struct{})}
-	m.header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id), Addr: n.EncodePeer(n.id, n.LocalAddr())}
+	m.header = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax - raft.ProtocolVersion(i%2), ID: []byte(n.id), Addr: n.EncodePeer(n.id, n.LocalAddr())}
 	m.ctx, m.halt = context.WithCancel(context.Background()) // after a violation, it responds with errors
 	n.SetHeartbeatHandler(c.recovering(func(rpc raft.RPC) {
 		if m.ctx.Err() == nil { // Raft does not respond after its shutdown
@@ -311,8 +313,6 @@ func (c *cluster) delay(m *message, hold bool) {
 		select {
 		case <-m.returned:
 		case <-c.ctx.Done():
-		case <-time.After(c.patience * 6 / 10):
-			c.skip(errNoTimeout)
 		}
 	}
 	if m.i < 3 || m.i%100 == 0 {

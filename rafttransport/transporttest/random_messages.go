@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/hashicorp/raft"
 )
 
@@ -22,6 +23,7 @@ type message struct {
 	place        // in the log
 	header   raft.RPCHeader
 	receiver raft.Server
+	created  time.Time
 	fault    fault
 	resp     any
 
@@ -150,7 +152,7 @@ func (s *step) entry(index uint64) *raft.Log {
 func (m *message) build() *contents {
 	h := m.header
 	h.ID, h.Addr = bytes.Clone(h.ID), bytes.Clone(h.Addr)
-	legacy, r := bytes.Clone(h.Addr), m.details(m.after)
+	legacy, r := append(m.stamp(0, 8), h.Addr...), m.details(m.after) // EncodePeer may return any bytes
 	switch m.op {
 	case opHeartbeat:
 		return &contents{req: &raft.AppendEntriesRequest{RPCHeader: h, Term: m.term, Leader: legacy}}
@@ -205,13 +207,13 @@ func (m *message) response(h raft.RPCHeader, serial uint64) any {
 	}
 	switch m.op {
 	case opSnapshot:
-		return &raft.InstallSnapshotResponse{Term: term, Success: yes}
+		return &raft.InstallSnapshotResponse{RPCHeader: h, Term: term, Success: yes}
 	case opVote:
-		return &raft.RequestVoteResponse{RPCHeader: h, Term: term, Granted: yes}
+		return &raft.RequestVoteResponse{RPCHeader: h, Peers: m.stamp(serial, r.IntN(20)), Term: term, Granted: yes}
 	case opPreVote:
 		return &raft.RequestPreVoteResponse{RPCHeader: h, Term: term, Granted: yes}
 	case opTimeoutNow:
-		return &raft.TimeoutNowResponse{}
+		return &raft.TimeoutNowResponse{RPCHeader: h}
 	}
 	return &raft.AppendEntriesResponse{
 		RPCHeader: h, Term: term, Success: yes, NoRetryBackoff: !yes && r.IntN(2) == 0,
@@ -244,12 +246,11 @@ func sameMessage(strict bool, what string, got, want any) error {
 		g.Entries, w.Entries = nil, nil
 		got, want = &g, &w
 	}
-	_, exempt := want.(*raft.TimeoutNowRequest) // a wrapper may put the term into its header
 	switch {
 	case reflect.DeepEqual(got, want):
 		return nil
-	case strict && !exempt:
-		return same(what, got, want)
+	case strict: // a wrapper may put the term into the address, which Raft does not read
+		return sameExcept(what, got, want, cmpopts.IgnoreFields(raft.TimeoutNowRequest{}, "Addr"))
 	}
 	return sameForRaft(what, got, want)
 }

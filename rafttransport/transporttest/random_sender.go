@@ -69,7 +69,7 @@ func (st *stream) late(i int) bool { return i > st.faultAt && time.Now().After(s
 
 // message records request i, whose entries follow after. One beyond the step's count has none.
 func (st *stream) message(from, to *member, i int, after uint64, returned <-chan struct{}) *message {
-	m := &message{stream: st, step: st.step, i: i, header: from.header, receiver: raft.Server{ID: to.id, Address: to.LocalAddr()}, returned: returned}
+	m := &message{stream: st, step: st.step, i: i, created: time.Now(), header: from.header, receiver: raft.Server{ID: to.id, Address: to.LocalAddr()}, returned: returned}
 	if i == st.faultAt || st.always && i < st.count {
 		m.fault = st.step.fault
 	}
@@ -199,7 +199,7 @@ func (st *stream) pipeline(from, to *member) error {
 		sendErr = st.fill(p, from, to, first, after, stop)
 	}()
 	// A slow reader lets the transport run as far ahead as it will.
-	for before := int64(-1); st.slowSender > 0 && st.arrived.Load() != before && !st.late(st.count); time.Sleep(5 * st.slowSender) {
+	for before := int64(-1); st.slowSender > 0 && st.arrived.Load() != before && !st.late(st.count); time.Sleep(st.slowSender * time.Duration(5+st.count/25)) {
 		before = st.arrived.Load()
 	}
 	for reading, read := true, first; reading && (st.done < st.count || read < st.count); read++ {
@@ -269,7 +269,7 @@ func (st *stream) fill(p raft.AppendPipeline, from, to *member, i int, after uin
 
 // readFuture reports whether Raft would read another future. Raft does not call Error.
 func (st *stream) readFuture(to *member, f raft.AppendFuture) (more bool, err error) {
-	req, _ := f.Request(), f.Start()
+	req, start := f.Request(), f.Start()
 	if st.done < 3 {
 		time.Sleep(st.slowSender)
 	}
@@ -288,6 +288,9 @@ func (st *stream) readFuture(to *member, f raft.AppendFuture) (more bool, err er
 	}
 	if !resp.Success && m.fault == "" {
 		return false, errors.Join(errors.New("a future reports no success"), f.Error())
+	}
+	if start.Before(m.created) || start.After(time.Now()) {
+		st.doubt(st.step, fmt.Errorf("the future of request %d to %s has the wrong start time %v", m.i+1, to.id, start))
 	}
 	if m.i != st.done && m.i != st.count {
 		st.doubt(st.step, fmt.Errorf("the future of request %d to %s came at position %d", m.i+1, to.id, st.done+1))
@@ -319,6 +322,8 @@ func newSource(m *message) *source {
 	}
 	if m.fault == abandoned && len(data) > 0 {
 		s.data, s.end = data[:r.IntN(len(data))], errDiskGone
+	} else if m.fault == shortened {
+		s.data = data[:len(data)/2]
 	}
 	return s
 }

@@ -30,6 +30,7 @@ const (
 	rejected  fault = "is rejected"
 	refused   fault = "gets an error"
 	unread    fault = "gets an error before the snapshot is read"
+	shortened fault = "has a snapshot that ends before its size"
 	abandoned fault = "is abandoned" // the pipeline is closed, or the snapshot's reader fails
 	held      fault = "is answered after it has timed out"
 )
@@ -219,7 +220,7 @@ func (p *plan) everySize(most int) *plan {
 			}
 			s := p.draw(o, bytes)
 			if bytes >= 4<<10 {
-				s.spread, s.fault = exactly, ""
+				s.spread, s.fault, s.count = exactly, "", max(s.count, min(4, 8<<20/bytes)) // so that the peers' requests overlap
 			}
 			if bytes == maxRequestBytes && o <= opPipeline {
 				s.entries = []int{maxRequestEntries, 61}[o]
@@ -290,8 +291,9 @@ func (p *plan) sameWay(as, s *step) *step {
 // the same way. A late response may wait in a pool until all other slots have been used.
 func (p *plan) timeout(o op, f fault, alone bool) *plan {
 	const slots = 260
-	// A transport may wait longer for a larger snapshot: raft.NetworkTransport does from 512 KiB on.
-	late := p.draw(o, scaled(p.Rand, 500<<10))
+	// A transport may wait longer for a larger snapshot: usually for each 256 KiB.
+	late := p.draw(o, scaled(p.Rand, 250<<10))
+	late.spread = exactly
 	late.fault, late.faultAt, late.count, late.slowReceiver = f, 1, 2, p.pause()*3
 	next := func(o op, count int) *step {
 		s := p.sameWay(late, p.draw(o, 100))

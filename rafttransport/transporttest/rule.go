@@ -66,8 +66,8 @@ func (r Rule) broken(err error) string {
 // often breaks later ones too, so the first failure is the most informative.
 func Rules() []Rule {
 	return slices.Concat(
-		reopenRules(), fieldRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
-		snapshotRules(), bufferRules(), peerRules(), closeRules(), watchRules(),
+		reopenRules(), callRules(), identityRules(), clusterRules(), pipelineRules(), heartbeatRules(),
+		snapshotRules(), bufferRules(), closeRules(), watchRules(),
 		untrustedPeerRules(), tlsRules(), linkRules(), largeRules(), randomRules())
 }
 
@@ -106,7 +106,6 @@ const (
 	errNoRelay         uncheckedError = "no request crossed the kit's relay: advertise Config.Advertise, and dial the address that Raft passes over TCP"
 	errOwnCertificates uncheckedError = "the Opener replaces the kit's certificates: pass Config.TLS on unchanged"
 	errNoPlainText     uncheckedError = "the kit cannot find its data in the traffic: turn off compression and encryption for this run"
-	errNoTimeout       uncheckedError = "an unanswered request did not time out, so its response could not be late: shorten the transport's timeout for this run"
 	errTooSlow         uncheckedError = "the generated steps did not end within the time limit: raise it, or use a machine that is less busy"
 	errNotDelivered    uncheckedError = "the request that the kit wanted to answer late never arrived: lengthen the transport's timeout for this run"
 )
@@ -280,6 +279,19 @@ func RunWith(t *testing.T, open rafttransport.Opener, o Options) {
 			}
 		})
 	}
+}
+
+// A Contestant is a transport for [Survey].
+type Contestant struct {
+	Name string
+	Open rafttransport.Opener
+
+	// Module is the transport's module, such as github.com/hashicorp/raft. A scorecard
+	// shows its version. It may be empty.
+	Module string
+
+	// Bind generates addresses, as for [RunAt]. Nil means ports of 127.0.0.1.
+	Bind func() string
 }
 
 // Verdict is the result of checking one rule.

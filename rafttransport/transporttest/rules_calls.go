@@ -3,7 +3,6 @@ package transporttest
 import (
 	"errors"
 	"fmt"
-	"reflect"
 
 	"github.com/hashicorp/raft"
 
@@ -11,27 +10,6 @@ import (
 )
 
 const promised = "rafttransport/transport.go:Transport"
-
-// fieldRules are two for each exchange, and some for what all have in common.
-func fieldRules() []Rule {
-	rules := []Rule{
-		{Name: "pre-vote", Description: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Reason: "Without pre-vote, a node that was cut off can depose a healthy leader.", Source: promised, check: preVote},
-	}
-	for i, e := range exchanges() {
-		kind := reflect.TypeOf(e.req).Elem().Name()
-		answerSays := "every field of the response to " + kind + " that Raft reads arrives"
-		if e.sends == promised { // Raft reads none
-			answerSays = "every field of the response to " + kind + " arrives"
-		}
-		rules = append(rules,
-			Rule{Name: e.name, Description: "every field of " + kind + " that Raft reads arrives", Reason: "Raft cannot tell a missing field from a zero.", Source: e.takes, optional: true, check: carries(i, false)},
-			Rule{Name: e.name + "-answer", Description: answerSays, Reason: "The caller cannot tell a missing field from a zero.", Source: e.sends, optional: true, check: carries(i, true)})
-	}
-	return append(rules,
-		Rule{Name: "zero-fields", Description: "zero fields arrive as zero", Reason: "Zero is a valid index, and false a refusal.", Source: "raft.go:appendEntries", check: zeroFields(sameForRaft)},
-		Rule{Name: "unused-fields", Description: "the fields that Raft does not act on arrive too, such as AppendedAt and the headers of responses", Reason: "The program may use them, as metrics use AppendedAt.", Source: promised, check: unusedFields},
-		Rule{Name: "answer-reused", Description: "a response overwrites every field of the struct that receives it", Reason: "Raft reuses response structs, so a field that is skipped keeps an old value.", Source: "replication.go:replicateTo", check: answerReused})
-}
 
 func preVote(l *lab) error {
 	a, err := l.node("a", nil)
@@ -44,39 +22,6 @@ func preVote(l *lab) error {
 	return nil
 }
 
-// carries sends an exchange twice, as a connection may be new or in use already,
-// and compares what arrives at one end.
-func carries(which int, back bool) func(*lab) error {
-	return func(l *lab) error {
-		a, b, err := l.pair(answer)
-		if err != nil {
-			return err
-		}
-		if _, votes := exchanges()[which].req.(*raft.RequestPreVoteRequest); votes && !hasPreVote(a.Transport) {
-			l.lacks.Store(true)
-			return nil
-		}
-		for range 2 {
-			e := exchanges()[which]
-			if err := a.ask(b, filled(e.req), e.resp, nil); err != nil {
-				return err
-			}
-			switch {
-			case !back:
-				err = sameForRaft("request", last(b.requests()), e.req)
-			case l.ofRaft:
-				err = sameForRaft("response", e.resp, fullAnswer(e.req))
-			default:
-				err = same("response", e.resp, fullAnswer(e.req))
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
 func last(requests []any) any {
 	if len(requests) == 0 {
 		return nil
@@ -84,62 +29,9 @@ func last(requests []any) any {
 	return requests[len(requests)-1]
 }
 
-func zeroFields(same func(what string, got, want any) error) func(*lab) error {
-	return func(l *lab) error {
-		a, b, err := l.pair(func(rpc raft.RPC) { respond(rpc, bareAnswer(rpc.Command), nil) })
-		if err != nil {
-			return err
-		}
-		for _, e := range exchangesOf(a.Transport) {
-			switch req := e.req.(type) {
-			case *raft.AppendEntriesRequest:
-				req.Entries = []*raft.Log{{}}
-			case *raft.InstallSnapshotRequest:
-				req.Size = smallSnapshot // one without bytes has a rule of its own
-			}
-			if err := a.ask(b, e.req, e.resp, nil); err != nil {
-				return fmt.Errorf("%s: %w", e.name, err)
-			}
-			err := errors.Join(same("request", last(b.requests()), e.req), same("response", e.resp, bareAnswer(e.req)))
-			if err != nil {
-				return fmt.Errorf("%s: %w", e.name, err)
-			}
-		}
-		return nil
-	}
-}
-
-// unusedFields compares whole messages, with every field set and with none.
-func unusedFields(l *lab) error {
-	a, b, err := l.pair(answer)
-	if err != nil {
-		return err
-	}
-	for _, e := range exchangesOf(a.Transport) {
-		if err := a.ask(b, filled(e.req), e.resp, nil); err != nil {
-			return fmt.Errorf("%s: %w", e.name, err)
-		}
-		if err := errors.Join(same("request", last(b.requests()), e.req), same("response", e.resp, fullAnswer(e.req))); err != nil {
-			return fmt.Errorf("%s: %w", e.name, err)
-		}
-	}
-	return zeroFields(same)(l)
-}
-
-// answerReused does as Raft does, which sends one request after the other with the
-// same struct for the answers.
-func answerReused(l *lab) error {
-	bare := &raft.AppendEntriesResponse{}
-	a, b, err := l.pair(func(rpc raft.RPC) { rpc.Respond(bare, nil) })
-	if err != nil {
-		return err
-	}
-	used := filled(new(raft.AppendEntriesResponse))
-	return errors.Join(a.ask(b, filled(new(raft.AppendEntriesRequest)), used, nil), sameForRaft("response", used, bare))
-}
-
 func callRules() []Rule {
 	return []Rule{
+		{Name: "pre-vote", Description: "the transport implements RequestPreVote; otherwise Raft silently holds elections without pre-vote", Reason: "Without pre-vote, a node that was cut off can depose a healthy leader.", Source: promised, check: preVote},
 		{Name: "error", Description: "a remote error arrives as an error; for a pre-vote, with the same text", Reason: "Raft recognizes a peer without pre-vote by the text of its error.", Source: "raft.go:preElectSelf", check: errorArrives},
 		{Name: "error-text", Description: "every remote error arrives with the same text", Reason: "The text tells the operator why a peer refuses.", Source: promised, check: errorArrives},
 		{Name: "together", Description: "concurrent requests in both directions each get their own response", Reason: "Raft sends entries, heartbeats and votes from different goroutines.", Source: "raft.go:startStopReplication", check: together},

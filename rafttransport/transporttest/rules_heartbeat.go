@@ -12,7 +12,6 @@ func heartbeatRules() []Rule {
 	// Raft allows a transport to give heartbeats to Consumer, and has more elections then.
 	return []Rule{
 		{Name: "heartbeat", Description: "heartbeats go to the SetHeartbeatHandler handler, whether they name the leader in the header or in the legacy field", Reason: "Otherwise a slow disk causes elections. A heartbeat is an AppendEntries with a term and a leader, but no entries, previous entry or commit index.", Source: promised, check: heartbeat},
-		{Name: "heartbeat-only", Description: "other AppendEntries requests do not go to the heartbeat handler, which runs outside Raft's main loop", Reason: "Other requests are unsafe outside the main loop.", Source: "raft.go:processHeartbeat", check: heartbeatOnly},
 		{Name: "heartbeat-passes-append", Description: "heartbeats get through while the node is busy with a request and others are queued", Reason: "Otherwise a slow disk causes elections.", Source: promised, check: heartbeatPassesAppend},
 		{Name: "heartbeat-passes-snapshot", Description: "heartbeats get through while a snapshot transfer is stalled", Reason: "Otherwise a large snapshot causes elections.", Source: promised, check: heartbeatPassesSnapshot},
 	}
@@ -33,17 +32,14 @@ func answerBeat(rpc raft.RPC) {
 	rpc.Respond(&raft.AppendEntriesResponse{Term: beatTerm, Success: true}, nil)
 }
 
-// wantBeat sends req, described by what, and checks that the heartbeat handler answers it
-// if and only if want is set.
-func wantBeat(from, to *node, what string, req *raft.AppendEntriesRequest, want bool) error {
+// wantBeat sends req, described by what, and checks that the heartbeat handler answers it.
+func wantBeat(from, to *node, what string, req *raft.AppendEntriesRequest) error {
 	var resp raft.AppendEntriesResponse
-	if err := from.ask(to, req, &resp, nil); err != nil {
-		return err
+	err := from.ask(to, req, &resp, nil)
+	if err == nil && resp.Term != beatTerm {
+		err = fmt.Errorf("%s did not go to the heartbeat handler", what)
 	}
-	if got := resp.Term == beatTerm; got != want {
-		return fmt.Errorf("%s went to the heartbeat handler: got %t, want %t", what, got, want)
-	}
-	return nil
+	return err
 }
 
 func heartbeat(l *lab) error {
@@ -54,27 +50,7 @@ func heartbeat(l *lab) error {
 	b.SetHeartbeatHandler(answerBeat)
 	older := beat()
 	older.Leader, older.Addr = older.Addr, nil //nolint:staticcheck // deprecated, and still sent
-	return errors.Join(wantBeat(a, b, "a heartbeat", beat(), true), wantBeat(a, b, "a heartbeat in the legacy format", older, true))
-}
-
-func heartbeatOnly(l *lab) error {
-	a, b, err := l.pair(answer)
-	if err != nil {
-		return err
-	}
-	b.SetHeartbeatHandler(answerBeat)
-	for what, add := range map[string]func(*raft.AppendEntriesRequest){
-		"a request with an entry":         func(r *raft.AppendEntriesRequest) { r.Entries = []*raft.Log{{Index: 1, Term: 1}} },
-		"a request with a commit index":   func(r *raft.AppendEntriesRequest) { r.LeaderCommitIndex = 1 },
-		"a request with a previous entry": func(r *raft.AppendEntriesRequest) { r.PrevLogEntry, r.PrevLogTerm = 1, 1 },
-	} {
-		req := beat()
-		add(req)
-		if err := wantBeat(a, b, what, req, false); err != nil {
-			return err
-		}
-	}
-	return nil
+	return errors.Join(wantBeat(a, b, "a heartbeat", beat()), wantBeat(a, b, "a heartbeat in the legacy format", older))
 }
 
 // heartbeatPassesAppend blocks the node on one request while others, one of them
@@ -109,7 +85,7 @@ func beatBeside(a, b *node, busy <-chan struct{}, release chan<- struct{}, slow 
 	a.lab.await(busy)
 	var err error
 	for range 3 {
-		err = errors.Join(err, wantBeat(a, b, "a heartbeat", beat(), true))
+		err = errors.Join(err, wantBeat(a, b, "a heartbeat", beat()))
 	}
 	close(release)
 	for range cap(slow) {

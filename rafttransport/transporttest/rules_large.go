@@ -15,7 +15,7 @@ func largeRules() []Rule {
 	const takes = "raft.go:installSnapshot"
 	return []Rule{
 		{Name: "snapshot-refused", Description: "an early response aborts a snapshot transfer", Reason: "The rest would be sent for nothing.", Source: promised, check: snapshotRefused},
-		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Reason: "A follower that has fallen behind can catch up only with the snapshot.", Source: takes, check: snapshot(64<<20, plain)},
+		{Name: "snapshot-large", Description: "a 64 MiB snapshot arrives intact", Reason: "A follower that has fallen behind can catch up only with the snapshot.", Source: takes, check: snapshotLarge},
 		{Name: "large-entry", Description: "an entry of 50 MiB arrives intact, or its request fails", Reason: "Raft would store an entry that was cut.", Source: "raft.go:appendEntries", waits: true, check: largeEntry},
 		{Name: "largest-entry", Description: "an entry of 50 MiB, the most that a keyval node sends, is accepted", Reason: "A follower cannot catch up past an entry that does not reach it. A node sends entries that large only if max_value_bytes is raised.", Source: promised, waits: true, check: largestEntry},
 	}
@@ -137,6 +137,15 @@ func largestEntry(l *lab) error {
 		}
 	}
 	return nil
+}
+
+func snapshotLarge(l *lab) error {
+	const size = 64 << 20
+	a, b, err := l.pair(takeSnapshot)
+	if err != nil {
+		return err
+	}
+	return a.install(b, size, &tape{end: size})
 }
 
 // snapshotRefused has more to send than any buffer on the way holds.

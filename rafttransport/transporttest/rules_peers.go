@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -157,16 +156,6 @@ func noCluster(l *lab) error {
 	return errors.Join(wantEcho(home, fresh, 1), wantEcho(fresh, home, 2))
 }
 
-// peerRules cover nodes that do not respond. A request to a stopped node may fail only at
-// the transport's deadline.
-func peerRules() []Rule {
-	const sends = "replication.go:replicateTo"
-	return []Rule{
-		{Name: "nobody", Description: "a request to an address with no listener fails", Reason: "Raft repeats only a request that has failed.", Source: sends, waits: true, check: nobody},
-		{Name: "deadline", Description: "an unanswered request of any kind fails within a minute", Reason: "Raft has no timeouts of its own, and waits for its requests when it shuts down.", Source: "state.go:waitShutdown", waits: true, check: deadline},
-	}
-}
-
 // reaches waits until to answers. A connection that was in use before may fail.
 func (l *lab) reaches(from, to *node) (err error) {
 	l.poll(func() bool {
@@ -174,41 +163,6 @@ func (l *lab) reaches(from, to *node) (err error) {
 		return err == nil
 	})
 	return err
-}
-
-func nobody(l *lab) error {
-	a, b, err := l.pair(answer)
-	if err != nil {
-		return err
-	}
-	if err := b.stop(); err != nil {
-		return err
-	}
-	return wantFailures(a, b)
-}
-
-func deadline(l *lab) error {
-	a, b, err := l.pair(unanswered)
-	if err != nil {
-		return err
-	}
-	return wantFailures(a, b)
-}
-
-// wantFailures sends every kind of request at once, so that their timeouts overlap.
-func wantFailures(a, b *node) error {
-	exchanges := exchangesOf(a.Transport)
-	errs := make([]error, len(exchanges))
-	var calls sync.WaitGroup
-	for i, e := range exchanges {
-		calls.Go(func() {
-			if a.ask(b, filled(e.req), e.resp, nil) == nil {
-				errs[i] = fmt.Errorf("%s: got no error for an unanswered request", e.name)
-			}
-		})
-	}
-	calls.Wait()
-	return errors.Join(errs...)
 }
 
 // untrustedPeerRules apply to transports that any client can connect to: those whose

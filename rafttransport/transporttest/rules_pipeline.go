@@ -11,18 +11,13 @@ import (
 
 // pipelineRules do not apply to a transport that reports that it has no pipelines.
 func pipelineRules() []Rule {
-	const decodes = "replication.go:pipelineDecode"
 	return []Rule{
 		{Name: "pipeline", Description: "opening a pipeline succeeds or returns raft.ErrPipelineReplicationNotSupported, unwrapped", Reason: "Raft compares the error with ==. Without a pipeline it waits for each response, which is slower over long distances.", Source: promised, check: pipelineOpens},
-		{Name: "pipeline-order", Description: "pipelined requests are delivered and answered in the order they were sent, and report their start time", Reason: "A follower rejects entries that arrive early, and the pipeline ends.", Source: promised, optional: true, check: pipelineOrder},
-		{Name: "pipeline-answers", Description: "each pipelined response comes back once, with its request", Reason: "The leader counts the entries of a future's request as stored.", Source: decodes, optional: true, check: pipelineAnswers},
 		{Name: "pipeline-error", Description: "a pipelined request's future returns a remote error, and an error if the peer stops", Reason: "A caller that waits for the future must learn that it has failed.", Source: promised, optional: true, check: pipelineError},
 		{Name: "pipeline-bounded", Description: "a pipeline blocks the sender before 4096 requests are unanswered", Reason: "The leader would keep a slow follower's whole backlog in memory.", Source: promised, optional: true, check: pipelineBounded},
 		{Name: "pipeline-deserted", Description: "a sender can send 8 more requests after Raft has stopped reading a pipeline's responses", Reason: "Raft stops reading at the first rejection while it still sends, and would deadlock.", Source: "replication.go:pipelineReplicate", optional: true, check: pipelineDeserted(8)},
 		{Name: "pipeline-unread", Description: "a sender never blocks because a pipeline's responses are not being read", Reason: "Raft sets no limit on how many more requests it sends.", Source: promised, optional: true, check: pipelineDeserted(manyRequests)},
 		{Name: "pipeline-close", Description: "closing a pipeline unblocks its sender", Reason: "A blocked sender would keep a node from shutting down.", Source: promised, optional: true, check: pipelineClose},
-		{Name: "pipeline-peer-gone", Description: "a pipeline to a node that stops fails, and reports no success", Reason: "Raft reads only a future's response, not its error.", Source: decodes, optional: true, check: pipelinePeerGone},
-		{Name: "pipeline-deadline", Description: "a pipeline whose requests are not answered fails within a minute, and reports no success", Reason: "Raft has no timeouts of its own, and would never replace the pipeline.", Source: decodes, waits: true, optional: true, check: pipelineDeadline},
 	}
 }
 
@@ -104,79 +99,6 @@ func answerNumber(rpc raft.RPC) {
 }
 
 const manyRequests = 200
-
-// pipeMany sends many requests while judge is given the answers one by one.
-func pipeMany(a, b *node, judge func(i uint64, f raft.AppendFuture) error) error {
-	return a.pipe(b, func(p raft.AppendPipeline) error {
-		responses, failed := p.Consumer(), make(chan error, 1)
-		go func() {
-			for i := range uint64(manyRequests) {
-				if _, err := p.AppendEntries(numbered(i+1), new(raft.AppendEntriesResponse)); err != nil {
-					failed <- fmt.Errorf("request %d: %w", i+1, err)
-					return
-				}
-			}
-		}()
-		for i := range uint64(manyRequests) {
-			select {
-			case f := <-responses:
-				if err := judge(i+1, f); err != nil {
-					return err
-				}
-			case err := <-failed:
-				return err
-			case <-a.lab.over: // the check has timed out
-				return nil
-			}
-		}
-		return nil
-	})
-}
-
-func pipelineOrder(l *lab) error {
-	a, b, err := l.pair(answerNumber)
-	if err != nil {
-		return err
-	}
-	began := time.Now()
-	err = pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
-		if got := f.Request().PrevLogEntry; got != i {
-			return fmt.Errorf("request %d came back at position %d", got, i)
-		}
-		if at := f.Start(); at.Before(began) || at.After(time.Now()) {
-			return fmt.Errorf("request %d has the wrong start time %v", i, at)
-		}
-		return f.Error()
-	})
-	if err != nil {
-		return err
-	}
-	for i, req := range b.requests() {
-		if got := req.(*raft.AppendEntriesRequest).PrevLogEntry; got != uint64(i)+1 {
-			return fmt.Errorf("request %d was delivered at position %d", got, i+1)
-		}
-	}
-	return nil
-}
-
-func pipelineAnswers(l *lab) error {
-	a, b, err := l.pair(answerNumber)
-	if err != nil {
-		return err
-	}
-	seen := make(map[uint64]bool)
-	return pipeMany(a, b, func(i uint64, f raft.AppendFuture) error {
-		if err := f.Error(); err != nil {
-			return err
-		}
-		req, resp := f.Request().PrevLogEntry, f.Response().LastLog
-		if req != resp || seen[req] {
-			return fmt.Errorf("future %d has request %d and response %d", i, req, resp)
-		}
-		seen[req] = true
-		return nil
-	})
-}
 
 func pipelineError(l *lab) error {
 	const says = "not today"
@@ -317,62 +239,4 @@ func pipelineClose(l *lab) error {
 		}
 		return nil
 	})
-}
-
-func pipelinePeerGone(l *lab) error {
-	a, b, err := l.pair(unanswered)
-	if err != nil {
-		return err
-	}
-	return a.pipe(b, func(p raft.AppendPipeline) error { return l.pipelineFails(p, b.stop) })
-}
-
-func pipelineDeadline(l *lab) error {
-	a, b, err := l.pair(unanswered)
-	if err != nil {
-		return err
-	}
-	return a.pipe(b, func(p raft.AppendPipeline) error { return l.pipelineFails(p, func() error { return nil }) })
-}
-
-// pipelineFails sends a request that gets no answer, calls then, and waits as Raft does: it
-// keeps sending until that fails or a future comes back, and reads only the future's response.
-func (l *lab) pipelineFails(p raft.AppendPipeline, then func() error) error {
-	const pause = time.Second
-	responses := p.Consumer()
-	if _, err := p.AppendEntries(numbered(1), new(raft.AppendEntriesResponse)); err != nil {
-		return err
-	}
-	if err := then(); err != nil {
-		return err
-	}
-	stop, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		for i := uint64(2); ; i++ {
-			select {
-			case <-stop:
-				return
-			case <-time.After(pause):
-			}
-			if _, err := p.AppendEntries(numbered(i), new(raft.AppendEntriesResponse)); err != nil {
-				return
-			}
-		}
-	}()
-	var err error
-	select {
-	case f := <-responses:
-		if f.Response().Success {
-			err = errors.New("the response reports success")
-		}
-	case <-stopped:
-	case <-l.over: // the check hangs
-	}
-	close(stop)
-	select { // Raft does not close a pipeline while it sends
-	case <-stopped:
-	case <-time.After(pause): // pipeline-deserted is about that
-	}
-	return err
 }

@@ -24,13 +24,13 @@ func randomRules() []Rule {
 	return []Rule{
 		{
 			Name: "random", Source: "replication.go:replicate", generated: true, check: explore(false, everydayPlans),
-			Description: "concurrent requests, pipelines and snapshots of up to 4,096 entries or 16 MiB arrive intact, stay intact, and get their own responses, also after errors, restarts and new addresses",
-			Reason:      "Raft sends to all followers at once, keeps received entries in its log, and only repeats a request that fails. Do not reuse the memory of a message for a later one.",
+			Description: "concurrent requests, pipelines and snapshots of up to 4,096 entries or 16 MiB arrive and stay intact, and get their own responses, also after errors, restarts and new addresses; only heartbeats reach the heartbeat handler",
+			Reason:      "Raft sends to all followers at once, keeps received entries in its log, and only repeats a request that fails. So do not reuse the memory of a message, and overwrite every field of a response, whose struct Raft reuses. A snapshot may be empty, and its reader may return few bytes at a time, or the last ones with io.EOF.",
 		},
 		{
 			Name: "random-deadline", Source: "replication.go:replicateTo", waits: true, generated: true, check: explore(false, timeoutPlans),
-			Description: "requests that follow a timeout arrive intact and get their own responses, and the late response is dropped",
-			Reason:      "If a late response answered the next request, a leader would count entries that were not stored, and a candidate a vote that was not cast. Close the connection, or match responses by an id.",
+			Description: "an unanswered request or pipeline fails within a minute, its late response is dropped, and later requests get their own responses; a snapshot that ends early does not arrive as a whole one",
+			Reason:      "Raft has no timeouts of its own, and waits for its requests when it shuts down. If a late response answered the next request, a leader would count entries that were not stored, and a candidate a vote that was not cast. Close the connection, or match responses by an id.",
 		},
 		{
 			Name: "random-strict", Source: promised, generated: true, check: explore(true, calmPlans),
@@ -54,7 +54,7 @@ func timeoutPlans(r *rand.Rand) (plans []*plan) {
 	for _, o := range []op{opEntries, opPipeline, opSnapshot, opSnapshot, opHeartbeat, opVote, opPreVote, opTimeoutNow} {
 		plans = append(plans, newPlan(r, 3).timeout(o, held, true), newPlan(r, 3).timeout(o, held, false))
 	}
-	return append(plans, newPlan(r, 3).timeout(opSnapshot, unread, true))
+	return append(plans, newPlan(r, 3).timeout(opSnapshot, unread, true), newPlan(r, 3).timeout(opSnapshot, shortened, true))
 }
 
 func calmPlans(r *rand.Rand) []*plan { return []*plan{newPlan(r, 3).everySize(1 << 20)} }

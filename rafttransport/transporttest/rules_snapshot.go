@@ -9,26 +9,18 @@ import (
 	"strings"
 	"sync"
 	"testing/iotest"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 func snapshotRules() []Rule {
-	const takes, sends = "raft.go:installSnapshot", "replication.go:sendLatestSnapshot"
 	return []Rule{
-		{Name: "snapshot-empty", Description: "a snapshot may be empty", Reason: "A state machine without data may write nothing.", Source: takes, check: snapshot(0, plain)},
-		{Name: "snapshot-short-reads", Description: "a snapshot arrives intact when its reader returns short reads", Reason: "The snapshot store supplies the reader, and io.Reader allows this.", Source: sends, check: snapshot(500, iotest.OneByteReader)},
-		{Name: "snapshot-eof-with-data", Description: "a snapshot arrives intact when its reader returns the last bytes together with io.EOF", Reason: "The snapshot store supplies the reader, and io.Reader allows this.", Source: sends, check: snapshot(1<<20+1, iotest.DataErrReader)},
 		{Name: "snapshot-size", Description: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Reason: "Raft reads until io.EOF, and refuses a snapshot of another size.", Source: promised, check: snapshotSize},
 		{Name: "snapshot-streamed", Description: "snapshots are streamed, because they may be larger than memory", Reason: "A node would run out of memory whenever a follower falls behind.", Source: "transport.go:Transport", check: snapshotStreamed},
 		{Name: "snapshot-closed", Description: "Close unblocks the receiver of a stalled snapshot", Reason: "Raft's main loop reads the snapshot, and a node must shut down promptly.", Source: promised, check: snapshotClosed},
-		{Name: "snapshot-ends-early", Description: "a snapshot whose reader ends before Size does not arrive as a complete one", Reason: "Half a snapshot must never be installed as a whole one.", Source: takes, waits: true, check: snapshotEndsEarly},
 		{Name: "snapshot-fails", Description: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Reason: "The text tells the operator that the leader's disk has failed.", Source: promised, waits: true, check: snapshotFails},
 	}
 }
-
-func plain(r io.Reader) io.Reader { return r }
 
 // A tape is a snapshot of any size that uses no memory. It repeats with a period that
 // matches no buffer size.
@@ -87,16 +79,6 @@ func (n *node) install(to *node, size int64, data io.Reader) error {
 		err = errors.New("the response does not report success")
 	}
 	return err
-}
-
-func snapshot(size int64, through func(io.Reader) io.Reader) func(*lab) error {
-	return func(l *lab) error {
-		a, b, err := l.pair(takeSnapshot)
-		if err != nil {
-			return err
-		}
-		return a.install(b, size, through(&tape{end: size}))
-	}
 }
 
 func snapshotSize(l *lab) error {
@@ -176,20 +158,16 @@ func snapshotClosed(l *lab) error {
 
 var errDiskGone = errors.New("the disk is gone")
 
-func snapshotEndsEarly(l *lab) error {
+func snapshotFails(l *lab) error {
+	// The sender may wait for its deadline, which raft.NetworkTransport extends for each 256 KiB.
+	const size = 200 << 10
 	for _, end := range []error{io.EOF, errDiskGone} {
-		if _, err := l.sendHalf(end); err != nil {
+		a, b, err := l.pair(answer)
+		if err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-func snapshotFails(l *lab) error {
-	for _, end := range []error{io.EOF, errDiskGone} {
-		switch sent, err := l.sendHalf(end); {
-		case err != nil:
-			return err
+		data := io.MultiReader(&tape{end: size / 2}, iotest.ErrReader(end))
+		switch sent := a.ask(b, &raft.InstallSnapshotRequest{Size: size}, new(raft.InstallSnapshotResponse), data); {
 		case sent == nil:
 			return fmt.Errorf("got no error after the reader returned %q", end)
 		case errors.Is(end, errDiskGone) && !contains(sent, end.Error()):
@@ -197,41 +175,4 @@ func snapshotFails(l *lab) error {
 		}
 	}
 	return nil
-}
-
-// sendHalf sends a snapshot whose reader returns end after the first half. It returns the
-// sender's result, and an error if the receiver could take the snapshot for complete.
-func (l *lab) sendHalf(end error) (sent, err error) {
-	// The sender may wait for its deadline, which raft.NetworkTransport extends for each 256 KiB.
-	const size = 200 << 10
-	whole := make(chan bool, 1)
-	a, b, err := l.pair(func(rpc raft.RPC) {
-		n, err := io.Copy(io.Discard, rpc.Reader)
-		rpc.Respond(&raft.InstallSnapshotResponse{}, err)
-		whole <- err == nil && n == size
-	})
-	if err != nil {
-		return nil, err
-	}
-	data := io.MultiReader(&tape{end: size / 2}, iotest.ErrReader(end))
-	sent = a.ask(b, &raft.InstallSnapshotRequest{Size: size}, new(raft.InstallSnapshotResponse), data)
-	if err := a.stop(); err != nil {
-		return sent, err
-	}
-	// Raft closes the receiver only after it has responded. The request may never arrive.
-	for {
-		select {
-		case complete := <-whole:
-			if complete {
-				return sent, errors.New("the receiver got a complete snapshot")
-			}
-			return sent, nil
-		case <-time.After(time.Second):
-			if len(b.requests()) == 0 {
-				return sent, nil
-			}
-		case <-l.over: // the check has timed out
-			return sent, nil
-		}
-	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -21,32 +20,6 @@ var wrongCalls = map[string]wrong{
 			return struct{ rafttransport.Transport }{t}, err
 		}
 	},
-	"append-entries": loses(func(r *raft.AppendEntriesRequest) {
-		r.Entries = changed(r.Entries, func(l *raft.Log) { l.Extensions = nil })
-	}),
-	"append-entries-answer":   forgets(func(r *raft.AppendEntriesResponse) { r.NoRetryBackoff = false }),
-	"request-vote":            loses(func(r *raft.RequestVoteRequest) { r.LeadershipTransfer = false }),
-	"request-vote-answer":     forgets(func(r *raft.RequestVoteResponse) { r.Term = uint64(uint32(r.Term)) }),
-	"request-pre-vote":        loses(func(r *raft.RequestPreVoteRequest) { r.LastLogIndex, r.LastLogTerm = r.LastLogTerm, r.LastLogIndex }),
-	"request-pre-vote-answer": forgets(func(r *raft.RequestPreVoteResponse) { r.Granted = false }),
-	"timeout-now":             loses(func(r *raft.TimeoutNowRequest) { r.ProtocolVersion = 0 }),
-	"timeout-now-answer":      forgets(func(r *raft.TimeoutNowResponse) { r.ProtocolVersion = 0 }),
-	"install-snapshot":        loses(func(r *raft.InstallSnapshotRequest) { r.ConfigurationIndex = 0 }),
-	"install-snapshot-answer": forgets(func(r *raft.InstallSnapshotResponse) { r.Term = 0 }),
-	"zero-fields":             forgets(func(r *raft.AppendEntriesResponse) { r.LastLog = max(r.LastLog, 1) }),
-	"unused-fields": loses(func(r *raft.AppendEntriesRequest) {
-		r.Entries = changed(r.Entries, func(l *raft.Log) { l.AppendedAt = time.Unix(0, max(0, l.AppendedAt.UnixNano())) })
-	}),
-	"answer-reused": sends(func(_ *twisted, c call) error {
-		resp, ok := c.resp.(*raft.AppendEntriesResponse)
-		before := ok && resp.Success
-		err := c.send()
-		if before {
-			resp.Success = true
-		}
-		return err
-	}),
-
 	"error": sends(func(_ *twisted, c call) error {
 		if err := c.send(); err != nil {
 			return errWrong
@@ -116,20 +89,6 @@ var wrongCalls = map[string]wrong{
 	"other-cluster":        misconfigured(func(c *rafttransport.Config) { c.ClusterID = "" }),
 	"other-cluster-logged": misconfigured(func(c *rafttransport.Config) { c.Logger = slog.New(slog.DiscardHandler) }),
 	"no-cluster":           misconfigured(func(c *rafttransport.Config) { c.ClusterID = cmp.Or(c.ClusterID, "none") }),
-
-	"nobody": sends(func(_ *twisted, c call) error {
-		if err := c.send(); err != nil && !contains(err, "no listener at that address") {
-			return err
-		}
-		return nil
-	}),
-	"deadline": sends(func(_ *twisted, c call) error {
-		err := c.send()
-		if err != nil && contains(err, "no answer within") {
-			time.Sleep(forever)
-		}
-		return err
-	}),
 }
 
 var errWrong = errors.New("a transport that is wrong")

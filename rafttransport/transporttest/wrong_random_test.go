@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"reflect"
@@ -176,10 +177,10 @@ func TestGeneratedRules(t *testing.T) {
 		"late pre-vote":        {timeouts, answersLate[raft.RequestPreVoteRequest](0), "did not get its own response"},
 		"late snapshot":        {timeouts, answersLate[raft.InstallSnapshotRequest](0), "did not get its own response"},
 		"late write":           {timeouts, writesLate, "the response of a failed call"},
-		"no timeout":           {timeouts, misconfigured(func(c *rafttransport.Config) { c.Arg = "timeout=1h" }), string(errNoTimeout)},
-		"hangs":                {timeouts, wrongCalls["deadline"], "is still blocked"},
+		"no timeout":           {timeouts, misconfigured(func(c *rafttransport.Config) { c.Arg = "timeout=1h" }), "must fail within a minute"},
+		"hangs":                {timeouts, wrongBasics["deadline"], "is still blocked"},
 		"needless failure":     {strict, refusesAbove(-1), "although all nodes were healthy"},
-		"disorder":             {strict, wrongStreams["pipeline-order"], "after a later one"},
+		"disorder":             {strict, wrongBasics["pipeline-order"], "after a later one"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -356,6 +357,135 @@ func TestUnreliableNetworkPasses(t *testing.T) {
 				t.Errorf("%s: %v", r.Name, err)
 			}
 			time.Sleep(2 * forever)
+		})
+	}
+}
+
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) {
+	clear(p)
+	return len(p), nil
+}
+
+// wrongBasics make plain mistakes.
+var wrongBasics = map[string]wrong{
+	"append-entries": loses(func(r *raft.AppendEntriesRequest) {
+		r.Entries = changed(r.Entries, func(l *raft.Log) { l.Extensions = nil })
+	}),
+	"append-entries-answer":   forgets(func(r *raft.AppendEntriesResponse) { r.NoRetryBackoff = false }),
+	"request-vote":            loses(func(r *raft.RequestVoteRequest) { r.LeadershipTransfer = false }),
+	"request-vote-answer":     forgets(func(r *raft.RequestVoteResponse) { r.Term = uint64(uint32(r.Term)) }),
+	"request-pre-vote":        loses(func(r *raft.RequestPreVoteRequest) { r.LastLogIndex, r.LastLogTerm = r.LastLogTerm, r.LastLogIndex }),
+	"request-pre-vote-answer": forgets(func(r *raft.RequestPreVoteResponse) { r.Granted = false }),
+	"timeout-now":             loses(func(r *raft.TimeoutNowRequest) { r.ProtocolVersion = 0 }),
+	"timeout-now-answer":      forgets(func(r *raft.TimeoutNowResponse) { r.ProtocolVersion = 0 }),
+	"install-snapshot":        loses(func(r *raft.InstallSnapshotRequest) { r.ConfigurationIndex = 0 }),
+	"install-snapshot-answer": forgets(func(r *raft.InstallSnapshotResponse) { r.Term = 0 }),
+	"zero-fields":             forgets(func(r *raft.AppendEntriesResponse) { r.LastLog = max(r.LastLog, 1) }),
+	"unused-fields": loses(func(r *raft.AppendEntriesRequest) {
+		r.Entries = changed(r.Entries, func(l *raft.Log) { l.AppendedAt = time.Unix(0, max(0, l.AppendedAt.UnixNano())) })
+	}),
+	"answer-reused": sends(func(_ *twisted, c call) error {
+		resp, ok := c.resp.(*raft.AppendEntriesResponse)
+		before := ok && resp.Success
+		err := c.send()
+		if before {
+			resp.Success = true
+		}
+		return err
+	}),
+
+	"nobody": sends(func(_ *twisted, c call) error {
+		if err := c.send(); err != nil && !contains(err, "no listener at that address") {
+			return err
+		}
+		return nil
+	}),
+	"deadline": sends(func(_ *twisted, c call) error {
+		err := c.send()
+		if err != nil && contains(err, "no answer within") {
+			time.Sleep(forever)
+		}
+		return err
+	}),
+	"heartbeat-only": loses(func(r *raft.AppendEntriesRequest) {
+		if len(r.Entries) == 0 {
+			r.LeaderCommitIndex = 0
+		}
+	}),
+	"pipeline-order": pipes(func(q *queue) error {
+		q.early = func(f *queued) time.Duration { return time.Duration(f.req.PrevLogEntry%2) * time.Millisecond }
+		return nil
+	}),
+	"pipeline-answers": pipes(func(q *queue) error {
+		q.judge = func(f *queued) {
+			if f.req.PrevLogEntry%16 == 2 {
+				f.resp.LastLog = 1
+			}
+		}
+		return nil
+	}),
+	"pipeline-peer-gone": pipes(func(q *queue) error {
+		q.judge = func(f *queued) { f.resp.Success = true }
+		return nil
+	}),
+	"pipeline-deadline": pipes(func(q *queue) error {
+		q.judge = func(f *queued) {
+			if f.err != nil && contains(f.err, "no answer within") {
+				<-q.ctx.Done()
+			}
+		}
+		return nil
+	}),
+
+	"snapshot-ends-early": installs(func(c call, _ int64) error {
+		c.data = io.MultiReader(c.data, zeros{})
+		return c.send()
+	}),
+	"snapshot-empty": installs(func(c call, size int64) error {
+		if size == 0 {
+			return errors.New("there is nothing to send")
+		}
+		return c.send()
+	}),
+	"snapshot-short-reads": installs(func(c call, size int64) error { // mistakes a short read for the end
+		first := make([]byte, min(size, 100))
+		n, err := c.data.Read(first)
+		if n < len(first) && err == nil {
+			return io.ErrUnexpectedEOF
+		}
+		c.data = io.MultiReader(bytes.NewReader(first[:n]), c.data)
+		return c.send()
+	}),
+	"snapshot-eof-with-data": installs(func(c call, _ int64) error {
+		inner := c.data
+		c.data = readerFunc(func(p []byte) (int, error) {
+			n, err := inner.Read(p)
+			if err != nil {
+				n = 0
+			}
+			return n, err
+		})
+		return c.send()
+	}),
+}
+
+func TestGeneratedRulesFindPlainMistakes(t *testing.T) {
+	advice := []string{"timeout-now-answer", "unused-fields", "pipeline-order"}
+	for name, wrong := range wrongBasics {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				rules := randomRules()[:2]
+				if slices.Contains(advice, name) {
+					rules = randomRules()[2:]
+				}
+				if got, _ := firstBroken(rules, wrong(new(memtransport.Network))); got == "none" {
+					t.Error("the wrong transport passes")
+				}
+				time.Sleep(2 * forever)
+			})
 		})
 	}
 }

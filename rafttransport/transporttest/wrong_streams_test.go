@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -20,11 +19,6 @@ var wrongStreams = map[string]wrong{
 			c.req = &sent
 		}
 		return c.send()
-	}),
-	"heartbeat-only": loses(func(r *raft.AppendEntriesRequest) {
-		if len(r.Entries) == 0 {
-			r.LeaderCommitIndex = 0
-		}
 	}),
 	"heartbeat-passes-append": alone(func(req any) bool { _, ok := req.(*raft.AppendEntriesRequest); return ok }),
 	"heartbeat-passes-snapshot": twist(func(t *twisted) {
@@ -43,18 +37,6 @@ var wrongStreams = map[string]wrong{
 	}),
 
 	"pipeline": pipes(func(*queue) error { return fmt.Errorf("no pipeline: %w", raft.ErrPipelineReplicationNotSupported) }),
-	"pipeline-order": pipes(func(q *queue) error {
-		q.early = func(f *queued) time.Duration { return time.Duration(f.req.PrevLogEntry%2) * time.Millisecond }
-		return nil
-	}),
-	"pipeline-answers": pipes(func(q *queue) error {
-		q.judge = func(f *queued) {
-			if f.req.PrevLogEntry == 2 {
-				f.resp.LastLog = 1
-			}
-		}
-		return nil
-	}),
 	"pipeline-error": pipes(func(q *queue) error {
 		q.judge = func(f *queued) {
 			if f.err != nil && contains(f.err, "not today") {
@@ -79,45 +61,6 @@ var wrongStreams = map[string]wrong{
 		q.end = func() {}
 		return nil
 	}),
-	"pipeline-peer-gone": pipes(func(q *queue) error {
-		q.judge = func(f *queued) { f.resp.Success = true }
-		return nil
-	}),
-	"pipeline-deadline": pipes(func(q *queue) error {
-		q.judge = func(f *queued) {
-			if f.err != nil && contains(f.err, "no answer within") {
-				<-q.ctx.Done()
-			}
-		}
-		return nil
-	}),
-
-	"snapshot-empty": installs(func(c call, size int64) error {
-		if size == 0 {
-			return errors.New("there is nothing to send")
-		}
-		return c.send()
-	}),
-	"snapshot-short-reads": installs(func(c call, size int64) error { // mistakes a short read for the end
-		first := make([]byte, min(size, 100))
-		n, err := c.data.Read(first)
-		if n < len(first) && err == nil {
-			return io.ErrUnexpectedEOF
-		}
-		c.data = io.MultiReader(bytes.NewReader(first[:n]), c.data)
-		return c.send()
-	}),
-	"snapshot-eof-with-data": installs(func(c call, _ int64) error {
-		inner := c.data
-		c.data = readerFunc(func(p []byte) (int, error) {
-			n, err := inner.Read(p)
-			if err != nil {
-				n = 0
-			}
-			return n, err
-		})
-		return c.send()
-	}),
 	"snapshot-size": installs(func(c call, _ int64) error {
 		err := c.send()
 		if err == nil {
@@ -136,10 +79,6 @@ var wrongStreams = map[string]wrong{
 			return err
 		}
 		return errWrong
-	}),
-	"snapshot-ends-early": installs(func(c call, _ int64) error {
-		c.data = io.MultiReader(c.data, zeros{})
-		return c.send()
 	}),
 	"snapshot-streamed": installs(func(c call, size int64) error {
 		all, err := io.ReadAll(io.LimitReader(c.data, size))
@@ -200,13 +139,6 @@ func (r errorReader) Read([]byte) (int, error) {
 		return 0, io.EOF
 	}
 	return 0, r.err
-}
-
-type zeros struct{}
-
-func (zeros) Read(p []byte) (int, error) {
-	clear(p)
-	return len(p), nil
 }
 
 // pipes changes pipelines.

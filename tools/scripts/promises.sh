@@ -35,6 +35,7 @@ grep -v '^#' >"$work/intended" <<'END'
 ^core/httpapi: (AnswerError|ErrCertificate|Feed|Node\.Leases): removed
 ^core/node: Read\.Value: changed from \[\]byte to
 ^core/node: (Registry\.MinVersion|Status\.Source): removed
+^rafttransport/transporttest: Bench(Compare)?: removed
 # These were deprecated.
 ^client/api: HiddenFigures: removed
 ^apps/keyval/plugs: Table\.ComesAlong: removed
