@@ -18,6 +18,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -164,9 +165,23 @@ func wireEvent(e fsm.Event) api.Event {
 
 // appendEvent appends a change as a Server-Sent Event.
 func appendEvent(b []byte, e fsm.Event) ([]byte, error) {
-	wire := wireEvent(e)
-	data, err := wire.MarshalJSON()
-	return appendMessage(b, wire.ID, wire.Type, data), err
+	id, kind := formatPosition(e.Position), api.EventPut
+	if e.Deleted {
+		kind = api.EventDelete
+	}
+	data := buffer.Get()
+	defer buffer.Put(data)
+	*data = append(append(append(append(*data, `{"type":"`...), kind...), `","id":"`...), id...)
+	*data = append(*data, '"')
+	brace := len(*data)
+	*data = appendKeyValue(*data, e.KeyValue, !e.Deleted)
+	(*data)[brace] = ','
+	// The faster encoder writes a few rare characters differently. Some clients would split a line at U+2028.
+	if bytes.Contains(*data, []byte(`\u000`)) || bytes.Contains(*data, []byte("\u2028")) || bytes.Contains(*data, []byte("\u2029")) {
+		text, err := wireEvent(e).MarshalJSON()
+		return appendMessage(b, id, kind, text), err
+	}
+	return appendMessage(b, id, kind, *data), nil
 }
 
 // appendMessage appends a Server-Sent Event. The data must be one line, as compact JSON is.

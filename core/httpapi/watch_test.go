@@ -604,3 +604,23 @@ func (e events) wantReset(id string) {
 		e.t.Fatalf("got %+v, %v, want the progress to %s", m, err, id)
 	}
 }
+
+func TestEventsAreEncodedLikeTheirType(t *testing.T) {
+	texts := []string{"", "plain", "\xff", "\u2028", "\u2029", "\ufffd\U0001F600", `<a href="\">&`}
+	for c := range rune(0x80) {
+		texts = append(texts, "a"+string(c))
+	}
+	for i, text := range texts {
+		for _, e := range []fsm.Event{
+			{KeyValue: fsm.KeyValue{Key: "k", Value: fsm.ValueOf([]byte(text)), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: uint64(i)}},
+			{KeyValue: fsm.KeyValue{Key: "k" + text, ModRevision: 2}, Deleted: true, Position: fsm.Position{Revision: 2, N: i}},
+		} {
+			wire := wireEvent(e)
+			data, _ := wire.MarshalJSON()
+			want := appendMessage(nil, wire.ID, wire.Type, data)
+			if got, err := appendEvent(nil, e); err != nil || string(got) != string(want) {
+				t.Errorf("got %q, %v, want %q", got, err, want)
+			}
+		}
+	}
+}
