@@ -191,11 +191,14 @@ func (e *explorer) candidates() (all []trial) {
 			if s.kind == stepClose {
 				begin = slices.Insert(begin, 1, e.small(stepAppend))
 			}
-			more := e.afterError()
-			if t.first = i == 0; t.first { // another deletion or vote may repair the store
+			more, end := e.afterError(), loseAll
+			if i > 0 && (f.op == crashfs.OpSyncDir || e.g.IntN(3) == 0) {
+				end = loseData // a rename may take effect although its sync failed
+			}
+			if t.first = i == 0 || f.op == crashfs.OpSyncDir; t.first { // another deletion or vote may repair the store
 				more = []step{e.small(stepAppend), e.small(stepAppend)}
 			}
-			add(p.signature, fmt.Sprint("error", i), t, begin, more, cut(loseAll), recovered())
+			add(p.signature, fmt.Sprint("error", i), t, begin, more, cut(end), recovered())
 			t.first = false
 			if i == 0 && p.at.op < crashfs.OpRead && s.kind != stepOpen { // a later write may make up for an ignored error
 				add(p.signature, "error and cut", t, begin, cut(loseAll))

@@ -41,6 +41,7 @@ func findings(t *testing.T, open logstore.Opener, w workload) map[string]string 
 	k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 60, crashNumber(t, CrashSeedEnv, 1), false, 0, 3
 	check := k.faults
 	if w != nil {
+		k.enough = 1 // a second failure may take long to come
 		check = func() {
 			e := &explorer{k: k, trials: &simulation{k: k}, common: make(map[string]bool), tried: make(map[string]int)}
 			defer e.trials.kill()

@@ -70,6 +70,11 @@ func storeAnswers() []answer {
 			"`walstore` makes the end of the log durable when it opens",
 		}, {
 			"raft-wal",
+			[]string{"disk errors", "full disk"},
+			"it goes on after a failed sync: after one in the deletion of a suffix, a power failure leaves earlier entries unreadable",
+			"the [guard](../log-stores.md#the-guard) refuses all writes after one has failed",
+		}, {
+			"raft-wal",
 			[]string{"prefix-unreadable"},
 			"an entry truncated from the head stays readable until its whole segment is removed",
 			"`walstore` returns only entries within the log's bounds",
@@ -173,6 +178,11 @@ func storeAnswers() []answer {
 			[]string{"delete-empty"},
 			"after a deletion in an empty store the log begins at 1 and ends at the maximum uint64, so Raft cannot start on it after `RecoverCluster`",
 			"`memstore` is a new implementation of the full contract",
+		}, {
+			"raft.InmemStore",
+			[]string{"random", "random-batches", "random-volume"},
+			"after a deletion that ends at a gap, the log's bounds name an entry that does not exist",
+			"as above",
 		}, {
 			"raft.InmemStore",
 			[]string{"delete-every-index"},
