@@ -33,7 +33,7 @@ type explorer struct {
 
 	// The cost of trials is paid from an allowance that grows with each step, and for
 	// a new sort of trial from the reserve.
-	allowance, reserve int64
+	allowance, reserve, overdraft int64
 
 	// The rest describes the current step. The disk's lock guards it while the step runs.
 	step     step
@@ -44,6 +44,7 @@ type explorer struct {
 	previous string
 	counts   map[string]int
 	points   []point
+	open     int              // the number of points, if the last is the latest call that changed the disk
 	last     map[string]point // the last call with each signature that occurs often
 	acked    *checkpoint
 	named    bool // an append has changed a directory
@@ -86,7 +87,7 @@ func (e *explorer) begin(r *run, s step, inFlight *model) {
 	if e == nil {
 		return
 	}
-	e.step, e.disk, e.acked = s, r.sim.disk, nil
+	e.step, e.disk, e.acked, e.open = s, r.sim.disk, nil, 0
 	e.previous, e.points, e.counts, e.last = "", nil, make(map[string]int), make(map[string]point)
 	e.before = checkpoint{r.progress.clone(), e.disk.Image()}
 	e.before.steps, e.before.history = slices.Clip(r.steps[:len(r.steps)-1]), slices.Clip(r.history[:len(r.history)-1])
@@ -112,7 +113,10 @@ func (e *explorer) observe(op crashfs.Op, nth int, file string) {
 		if !e.step.beside && (this != e.previous || op != crashfs.OpWrite) {
 			often = 3
 		}
-		e.previous = this
+		if e.open > 0 && !e.step.beside && op == crashfs.OpName {
+			e.points[e.open-1].signature += ", before " + this // such as the last sync of a full file
+		}
+		e.previous, e.open = this, 0
 	}
 	e.named = e.named || op == crashfs.OpName && e.step.kind == stepAppend
 	p := point{signature: fmt.Sprint(signature, min(e.counts[signature], often)), at: fault{op: op, nth: nth}, file: file}
@@ -123,7 +127,9 @@ func (e *explorer) observe(op crashfs.Op, nth int, file string) {
 	if op != crashfs.OpWrite && op < crashfs.OpRead { // a cut before the next sync covers a write
 		p.image = e.disk.ImageLocked()
 	}
-	e.points = append(e.points, p)
+	if e.points = append(e.points, p); op < crashfs.OpRead {
+		e.open = len(e.points)
+	}
 }
 
 func (e *explorer) acknowledged(r *run) {
@@ -306,7 +312,7 @@ func (e *explorer) explore(w workload, seed uint64, budget int64) (changes int, 
 		named, e.named = e.named, false
 		return named
 	})
-	e.allowance, e.reserve = 0, budget*4/5
+	e.allowance, e.reserve, e.overdraft = 0, budget*4/5, budget/2
 	r := sim.begin(progress{model: newModel()}, crashfs.NewDisk())
 	defer sim.kill()
 	large := make(map[string]int64)
@@ -353,8 +359,8 @@ func (e *explorer) tryCandidates() {
 		if len(part.Failures) >= maxFailures || k.stopped() {
 			continue
 		}
-		// One step gets only a part of the reserve.
-		reserved := t.rare && (t.vital || e.reserve > had*3/4 || t.first && e.reserve > had/3)
+		// One step gets only a part of the reserve. The first trial at each point may overdraw it.
+		reserved := t.rare && (t.vital || e.reserve > had*3/4 || t.first && e.reserve > (had-2*e.overdraft)/3)
 		if !reserved && e.allowance <= 0 && part.Checks > 0 {
 			continue
 		}

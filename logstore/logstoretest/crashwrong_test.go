@@ -45,7 +45,7 @@ func findings(t *testing.T, open logstore.Opener, w workload) map[string]string 
 		check = func() {
 			e := &explorer{k: k, trials: &simulation{k: k}, common: make(map[string]bool), tried: make(map[string]int)}
 			defer e.trials.kill()
-			e.explore(w, k.seed, fullCuts*bytesPerCut)
+			e.explore(w, k.seed, 5*fullCuts*bytesPerCut) // what all workloads get together
 		}
 	}
 	found := make(map[string]string)

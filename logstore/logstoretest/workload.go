@@ -54,10 +54,12 @@ type generator struct {
 
 	// newFile reports whether the store has begun another file since the last call.
 	newFile func() bool
+
+	steady bool // there are no restarts, which would reset what a store keeps in memory
 }
 
 func newGenerator(seed uint64, newFile func() bool) generator {
-	return generator{rand.New(rand.NewPCG(seed, 1)), newFile}
+	return generator{Rand: rand.New(rand.NewPCG(seed, 1)), newFile: newFile}
 }
 
 // A workload is a kind of run. Each keeps the others' dimensions small, so that it is quick.
@@ -90,7 +92,7 @@ func (g generator) draw(kind stepKind) step {
 
 // reopened returns the steps, and at times a restart after them.
 func (g generator) reopened(oneIn int, steps ...step) []step {
-	if g.IntN(oneIn) > 0 {
+	if g.IntN(oneIn) > 0 || g.steady {
 		return steps
 	}
 	return append(steps, g.draw(stepClose), g.draw(stepOpen))
@@ -178,6 +180,7 @@ func waves(sizes ...int) workload {
 			votes.times, singles.times, singles.count, singles.beside = min(4*slices.Max(sizes), 260), min(8*slices.Max(sizes), 520), 1, false
 			ok := emit(yield, g.draw(stepOpen), votes, singles)
 			for i, size := range sizes {
+				g.steady = i == 0
 				ok = ok && g.grow(yield, size<<20) && emit(yield, g.ebb(i)...)
 			}
 		}
@@ -220,7 +223,7 @@ func (g generator) ebb(nth int) []step {
 	most := []step{compact(80, 0, true), compact(0, 0, false), compact(75, 0, false), compact(0, g.IntN(9), true), g.draw(stepSnapshot)}[nth%5]
 	return slices.Concat(
 		g.reopened(2),
-		g.reopened(3, step{kind: stepReplace, seed: g.Uint64(), percent: 10 + g.IntN(20)}),
+		g.reopened(3, step{kind: stepReplace, seed: g.Uint64(), percent: 25 + g.IntN(10)}),
 		g.reopened(4, g.draw(stepAppend), g.draw(stepVote)),
 		g.reopened(2, most),
 		g.reopened(2, g.draw(stepAppend), g.draw(stepRead)))
