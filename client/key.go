@@ -166,9 +166,6 @@ func pages[P any](ctx context.Context, c *Client, path string, r Range, options 
 			}
 			read.bound, read.fresh = true, false
 			read.query.Set("cursor", cursor(page))
-			if !read.query.Has("limit") { // the first page comes soon, and the others need few requests
-				PageSize(maxPageSize)(read.query)
-			}
 			read.buildPath()
 		}
 	}

@@ -72,10 +72,7 @@ func NewestBefore(revision uint64) ReadOption {
 	return func(q url.Values) { q.Set("newest_before", strconv.FormatUint(revision, 10)) }
 }
 
-const maxPageSize = 10_000
-
-// PageSize sets the maximum number of keys per page of a listing, from 1 to 10,000. Without it, the first
-// page has the node's default size, and the others are as large as possible.
+// PageSize sets the maximum number of keys per page of a listing, from 1 to 10,000.
 func PageSize(keys int) ReadOption {
 	return func(q url.Values) { q.Set("limit", strconv.Itoa(keys)) }
 }

@@ -97,6 +97,9 @@ func Reason(rest []byte, err error) string {
 	if end := bytes.IndexAny(rest, space+",:]}"); end > 0 && strings.HasSuffix(reason, "at start of value") {
 		return fmt.Sprintf("unexpected %.16q: names and strings need double quotes", rest[:end])
 	}
+	if strings.Contains(reason, " in literal ") { // the word begins like true, false or null
+		return "unexpected word: names and strings need double quotes"
+	}
 	return reason
 }
 

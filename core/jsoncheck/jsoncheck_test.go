@@ -14,16 +14,17 @@ func TestCheckRefuses(t *testing.T) {
 		offset int
 		says   string
 	}{
-		"nothing":            {"", 0, "ends too early"},
-		"cut short":          {`{"a":[1`, 7, "closing bracket"},
-		"more after it":      {`{} {}`, 3, "data after"},
-		"invalid UTF-8":      {"[\"caf\xe9\"]", 5, "UTF-8"},
-		"invalid UTF-8 name": {"{\"\xe9\":1}", 2, "UTF-8"},
-		"half a pair":        {`["\ud83d"]`, 2, "surrogate"},
-		"unquoted name":      {`{a:1}`, 1, "double quotes"},
-		"trailing comma":     {`[1, ]`, 2, "trailing comma"},
-		"comment":            {"// a\n{}", 0, `unexpected "//"`},
-		"nested too deeply":  {strings.Repeat("[", 40), 16, "too deeply"},
+		"nothing":             {"", 0, "ends too early"},
+		"cut short":           {`{"a":[1`, 7, "closing bracket"},
+		"more after it":       {`{} {}`, 3, "data after"},
+		"invalid UTF-8":       {"[\"caf\xe9\"]", 5, "UTF-8"},
+		"invalid UTF-8 name":  {"{\"\xe9\":1}", 2, "UTF-8"},
+		"half a pair":         {`["\ud83d"]`, 2, "surrogate"},
+		"unquoted name":       {`{a:1}`, 1, "double quotes"},
+		"name like a literal": {`{target:1}`, 2, "double quotes"},
+		"trailing comma":      {`[1, ]`, 2, "trailing comma"},
+		"comment":             {"// a\n{}", 0, `unexpected "//"`},
+		"nested too deeply":   {strings.Repeat("[", 40), 16, "too deeply"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var wrong *jsoncheck.SyntaxError
