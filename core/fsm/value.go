@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -18,7 +19,7 @@ import (
 // Packing is local to a process. Sizes, hashes, results and snapshots are those of the plain value.
 type Value struct {
 	_ [0]func() // == would compare the representations
-	// data is the plain value, or its hash in eight bytes and an s2 block.
+	// data is the plain value. For a packed one, it is the hash, the head, and the rest as an s2 block.
 	data  string
 	plain int // length of a packed value, or 0
 }
@@ -31,6 +32,8 @@ const (
 	// minShared is the length from which the readers of a packed value share one plain copy.
 	minShared = 4 << 10
 	hashBytes = 8
+	// headBytes of a value stay plain. They decide most comparisons, which transactions make under the lock.
+	headBytes = 32
 )
 
 // packAll makes the state pack every value that is not empty. Only tests set it.
@@ -69,11 +72,20 @@ func (v Value) AppendTo(b []byte) []byte {
 	if !v.Packed() {
 		return append(b, v.data...)
 	}
-	b = slices.Grow(b, v.plain)
-	if _, err := s2.Decode(b[len(b):len(b)+v.plain], bytesOf(v.data[hashBytes:])); err != nil {
+	end, head := len(b)+v.plain, v.head()
+	b = append(slices.Grow(b, v.plain), head...)
+	if _, err := s2.Decode(b[len(b):end], bytesOf(v.data[hashBytes+len(head):])); err != nil {
 		panic("fsm: a value was damaged in memory: " + err.Error())
 	}
-	return b[:len(b)+v.plain]
+	return b[:end]
+}
+
+// head returns up to headBytes of the value.
+func (v Value) head() string {
+	if v.Packed() {
+		return v.data[hashBytes:][:min(v.plain, headBytes)]
+	}
+	return v.data[:min(len(v.data), headBytes)]
 }
 
 var scratchBuffers = sync.Pool{New: func() any { return new([]byte) }}
@@ -94,6 +106,9 @@ func (v Value) Use(f func([]byte)) {
 func (v Value) Compare(w Value) (order int) {
 	if !v.Packed() && !w.Packed() {
 		return strings.Compare(v.data, w.data)
+	}
+	if order = strings.Compare(v.head(), w.head()); order != 0 || min(v.Len(), w.Len()) <= headBytes {
+		return cmp.Or(order, cmp.Compare(v.Len(), w.Len()))
 	}
 	v.Use(func(a []byte) { w.Use(func(b []byte) { order = bytes.Compare(a, b) }) })
 	return order
@@ -121,8 +136,9 @@ func (v Value) hash() uint64 {
 // pack compresses a plain value into scratch. It reports false unless that saves a quarter.
 func (v Value) pack(scratch *[]byte) (_ Value, ok bool) {
 	compress := func(s string) (saves bool) {
-		*scratch = slices.Grow((*scratch)[:0], hashBytes+s2.MaxEncodedLen(len(s)))
-		*scratch = (*scratch)[:hashBytes+len(s2.Encode((*scratch)[hashBytes:cap(*scratch)], bytesOf(s)))]
+		head := Value{data: s}.head()
+		b := append(slices.Grow((*scratch)[:0], hashBytes+headBytes+s2.MaxEncodedLen(len(s)))[:hashBytes], head...)
+		*scratch = b[:len(b)+len(s2.Encode(b[len(b):cap(b)], bytesOf(s[len(head):])))]
 		return len(*scratch) <= len(s)/4*3 || packAll
 	}
 	if middle := len(v.data) / 2; middle >= 4*packSample && !compress(v.data[middle:middle+packSample]) || !compress(v.data) {

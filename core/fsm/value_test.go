@@ -67,7 +67,7 @@ func TestOnlyLargeCompressibleValuesArePacked(t *testing.T) {
 
 func TestPackedRecordBehavesLikePlainOne(t *testing.T) {
 	values := rapid.Custom(func(t *rapid.T) []byte {
-		return []byte(text(0, rapid.SampledFrom([]int{0, 600, 5000, 100_000}).Draw(t, "length")) + rapid.StringOfN(rapid.RuneFrom([]rune("ab")), 0, 2, -1).Draw(t, "end"))
+		return []byte(text(0, rapid.SampledFrom([]int{0, headBytes - 1, headBytes, 600, 5000, 100_000}).Draw(t, "length")) + rapid.StringOfN(rapid.RuneFrom([]rune("ab")), 0, 2, -1).Draw(t, "end"))
 	})
 	rapid.Check(t, func(t *rapid.T) {
 		key := []byte(rapid.StringN(1, 200, -1).Draw(t, "key"))
@@ -104,7 +104,11 @@ func packedState(t *testing.T) *State {
 func TestReadsUnderTheLockDoNotUnpack(t *testing.T) {
 	s := packedState(t)
 	txn := command.Txn(
-		[]*pb.Compare{command.CompareValue([]byte("k1"), command.NotEqual, []byte(text(0, 1<<20)))},
+		[]*pb.Compare{
+			command.CompareValue([]byte("k1"), command.NotEqual, []byte(text(0, 1<<20))),
+			command.CompareValue([]byte("k1"), command.Greater, []byte("line")),
+			command.CompareValue([]byte("k1"), command.Less, []byte(text(9, 100))),
+		},
 		[]*pb.Operation{command.Get([]byte("k1")), command.Scan(&pb.Scan{From: []byte("k2"), To: []byte("k3")})}, nil)
 	for name, read := range map[string]func() error{
 		"get":         func() error { _, _, err := s.GetAt([]byte("k1"), 32); return err },

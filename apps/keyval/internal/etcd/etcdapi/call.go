@@ -80,7 +80,7 @@ func (s *Server) serveUnary(ctx context.Context, request any, info *grpc.UnarySe
 		return nil, err
 	}
 	switch info.FullMethod {
-	case pb.Lease_LeaseLeases_FullMethodName:
+	case pb.Lease_LeaseLeases_FullMethodName, pb.KV_Txn_FullMethodName, pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName:
 		ctx = context.WithValue(ctx, untilSentKey{}, ctx)
 	case pb.KV_Range_FullMethodName:
 		handler = s.serveRange

@@ -2,10 +2,13 @@ package etcdapi
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -101,5 +104,25 @@ func TestPackedValuesAreUnpackedWhileTheyAreSent(t *testing.T) {
 	check("message", whole.Kvs)
 	if want, err := encodeJSON(whole); err != nil || text != withoutHeader(string(want)) {
 		t.Errorf("JSON: got %.300s, want %.300s, %v", text, want, err)
+	}
+}
+
+func TestTransactionWaitsForMemoryToUnpack(t *testing.T) {
+	n := startNodes(t, 1)[0]
+	put(t, n, "a", strings.Repeat("a", 2*largeRequest))
+	read := reading(&pb.RangeRequest{Key: []byte("a")})
+	write := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("b")}}}
+	for _, ops := range [][]*pb.RequestOp{{read}, {read, write}} {
+		held, release := context.WithCancel(t.Context())
+		await(t, "all memory", func() bool { return n.server.HTTP.ReserveMemory(held, math.MaxInt) })
+		soon, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		if _, err := n.Txn(soon, &pb.TxnRequest{Success: ops}); err == nil {
+			t.Errorf("%d operations were answered without memory", len(ops))
+		}
+		cancel()
+		release()
+		if _, err := n.Txn(t.Context(), &pb.TxnRequest{Success: ops}); err != nil {
+			t.Error(err)
+		}
 	}
 }

@@ -36,8 +36,8 @@ const (
 
 	// entryMemory estimates what an entry of a transaction takes, with its command and its result.
 	entryMemory = 512
-	// maxEntriesMemory caps that estimate for a request, so that it fits into the smallest limit.
-	maxEntriesMemory = 32 << 20
+	// maxReserved caps an estimate for a request or its response, so that it fits into the smallest limit.
+	maxReserved = 32 << 20
 	// maxMessageDepth is well above the nesting of any transaction that the state machine accepts.
 	maxMessageDepth = 100
 )
@@ -84,7 +84,7 @@ func (in *incoming) admitEntries(ctx context.Context, m proto.Message, entries, 
 	if err := in.s.checkEntries(m, entries); err != nil {
 		return err
 	}
-	if size := min(entries*entryMemory, maxEntriesMemory); size > held {
+	if size := min(entries*entryMemory, maxReserved); size > held {
 		return in.reserve(ctx, size)
 	}
 	return nil

@@ -82,7 +82,37 @@ func (s *Server) runLocally(ctx context.Context, c *commandpb.Command) (fsm.Resu
 		return fsm.Result{}, err
 	}
 	r := s.node.Look(command.As(c, u.ID()))
+	if r.Err == nil && !s.reserveAnswer(ctx, &r) {
+		return r, errNoMemory
+	}
 	return r, r.Err
+}
+
+// reserveAnswer counts the values that the response to r unpacks toward the limit on requests in flight. It
+// reports false if ctx ends first.
+func (s *Server) reserveAnswer(ctx context.Context, r *fsm.Result) bool {
+	size := min(packedIn(r.Steps), maxReserved)
+	for size > largeRequest && !s.HTTP.ReserveMemory(untilSent(ctx), size) {
+		if ctx.Err() != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// packedIn returns the plain size of the packed values in steps.
+func packedIn(steps []fsm.StepResult) (size int) {
+	for i := range steps {
+		size += packedIn(steps[i].Steps)
+		for _, items := range [...][]fsm.KeyValue{steps[i].Items, steps[i].Previous} {
+			for _, kv := range items {
+				if kv.Value.Packed() {
+					size += kv.Value.Len()
+				}
+			}
+		}
+	}
+	return size
 }
 
 func txnOf(t *pb.TxnRequest) *commandpb.Txn {
