@@ -36,6 +36,7 @@ grep -v '^#' >"$work/intended" <<'END'
 ^core/node: Read\.Value: changed from \[\]byte to
 ^core/node: (Registry\.MinVersion|Status\.Source): removed
 ^rafttransport/transporttest: Bench(Compare)?: removed
+^logstore/logstoretest: (\(\*Card\)\.Operations|CrashSurvey|(ScorecardOptions\.)?Speed|Verdict\.Speed(Of|s)): removed
 # These were deprecated.
 ^client/api: HiddenFigures: removed
 ^apps/keyval/plugs: Table\.ComesAlong: removed
