@@ -233,7 +233,9 @@ func (d *driver) write(q request, a *reply) error {
 	if q.Beside {
 		main = 1
 	}
+	began := make(chan struct{})
 	tasks := []func() error{func() error {
+		<-began // or a few calls could all be over before the main one begins
 		// The pauses grow, so that a few calls cover a long deletion as well as a short one.
 		pause := 20 * time.Microsecond
 		for i := main; i < len(q.Calls) && (i < main+2 || waited(pause)); i++ {
@@ -258,6 +260,7 @@ func (d *driver) write(q request, a *reply) error {
 	}
 	err := d.together(append(tasks, func() error {
 		defer close(done)
+		close(began)
 		for i, c := range q.Calls[:main] {
 			if a.Results[i] = d.call(c); a.Results[i].Err != "" {
 				break

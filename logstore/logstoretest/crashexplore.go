@@ -178,6 +178,10 @@ func (e *explorer) candidates() (all []trial) {
 		}
 		return e.afterCrash()
 	}
+	much := "" // a restart must save all that is unsynced, however much that is
+	if s.kind == stepAppend && s.layout == uniform && s.count*s.size > maxBatchBytes/2 {
+		much = " of a large batch"
+	}
 	restart := func(kind stepKind) []step { return []step{{kind: kind}, {kind: stepOpen}} }
 
 	for _, signature := range slices.Sorted(maps.Keys(e.last)) {
@@ -210,7 +214,8 @@ func (e *explorer) candidates() (all []trial) {
 				add(p.signature, "error and cut", t, begin, cut(loseAll))
 			}
 			if t.part = restartPart; restarts && restartsAfter(f) {
-				add(p.signature, fmt.Sprint("restart", i), t, begin, pick(e.g.Rand, nil, e.afterError()), restart(pick(e.g.Rand, stepKill, stepClose)), cut(loseAll))
+				t.vital = much != "" && i == 0
+				add(p.signature+much, fmt.Sprint("restart", i), t, begin, pick(e.g.Rand, nil, e.afterError()), restart(pick(e.g.Rand, stepKill, stepClose)), cut(loseAll))
 			}
 		}
 		if p.image == nil {
@@ -227,7 +232,9 @@ func (e *explorer) candidates() (all []trial) {
 			add(p.signature, fmt.Sprint("cut", l, i), t, cut(l), e.afterCrash())
 		}
 		if t.part, t.first = restartPart, false; restarts && len(p.image.Pending()) > 0 {
-			add(p.signature, "kill", t, restart(stepKill), cut(loseAll))
+			t.vital = much != ""
+			add(p.signature+much, "kill", t, restart(stepKill), cut(loseAll))
+			t.vital = false
 			add(p.signature, "kill and write", t, restart(stepKill), e.afterCrash())
 		}
 	}
@@ -468,7 +475,7 @@ func (k *crashKit) faults() {
 	switch {
 	case k.failures() > 0 || k.stopped():
 	case changes == 0:
-		k.part(cutsPart).Note = fmt.Sprintf("began no new file within %d MiB of entries, so no such change was checked", highest)
+		k.part(cutsPart).Note = fmt.Sprintf("began no new file while it appended %d MiB, so no such change was checked", highest)
 	case fileSize > filesSize:
 		k.manyFiles(int(min(fileSize*filesBatch/filesSize, maxFilesBatch)))
 	}

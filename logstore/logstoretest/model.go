@@ -196,7 +196,10 @@ func (m *model) check(a reply, exact bool) error {
 	for _, b := range a.Bounds {
 		first, last = b[0], b[1]
 		for _, s := range m.slots {
-			if !s.doubt && (first == 0 || s.index < first || s.index > last) {
+			if !s.doubt && first == 0 {
+				return fmt.Errorf("%s is lost: FirstIndex is 0, as for an empty log", s)
+			}
+			if !s.doubt && (s.index < first || s.index > last) {
 				return fmt.Errorf("%s is lost: the log spans %d to %d", s, first, last)
 			}
 		}

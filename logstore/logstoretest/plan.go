@@ -129,11 +129,16 @@ func (p *planner) compact(s step) {
 	if !s.beside || p.failed.Kind != 0 {
 		return
 	}
-	if p.IntN(4) == 0 {
+	if s.only == stepVote { // few, because one after the deletion would replace those that it has lost
+		p.vote()
+		p.vote()
+		return
+	}
+	if s.only == 0 && p.IntN(4) == 0 {
 		p.replace(1+p.IntN(3), 0)
 	}
 	for range besideCalls(s) {
-		if p.IntN(5) == 0 {
+		if s.only == 0 && p.IntN(5) == 0 {
 			p.vote()
 		}
 		p.append(1+p.IntN(3), 200, varied)

@@ -293,8 +293,12 @@ func describe(q request) string {
 	switch last := q.Calls[len(q.Calls)-1]; {
 	case q.Beside && last.Kind == stepTerm:
 		return fmt.Sprintf("%s, while another goroutine sets the term", q.Calls[0])
-	case q.Beside:
+	case q.Beside && last.Kind == stepVote:
+		return fmt.Sprintf("%s, while another goroutine votes", q.Calls[0])
+	case q.Beside && slices.ContainsFunc(q.Calls, func(c call) bool { return c.Kind == stepVote }):
 		return fmt.Sprintf("%s, while another goroutine appends and votes", q.Calls[0])
+	case q.Beside:
+		return fmt.Sprintf("%s, while another goroutine appends", q.Calls[0])
 	case len(q.Calls) == 1:
 		return last.String()
 	case len(q.Calls) == 2:
@@ -308,6 +312,9 @@ func describe(q request) string {
 func (r *run) explain(err error, seed uint64) error {
 	const shown = 24
 	var steps strings.Builder
+	if omitted := len(r.history) - shown; omitted > 0 {
+		fmt.Fprintf(&steps, "\n  (%d earlier steps are not shown)", omitted)
+	}
 	blamed := len(r.history)
 	for i, what := range r.history {
 		if what != "open" && what != "read" {

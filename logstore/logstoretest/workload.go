@@ -20,6 +20,9 @@ type step struct {
 	times  int  // repeats an append or a vote
 	far    bool // a snapshot is far ahead of the log
 	beside bool // Raft's other goroutines write meanwhile
+	// only is stepAppend or stepVote if they write nothing else during a compaction. A store may notice one
+	// kind of write and start again, which hides that it would lose the other.
+	only stepKind
 
 	fault fault
 	loss  loss // of a power cut
@@ -85,6 +88,7 @@ func (g generator) draw(kind stepKind) step {
 		s.count = pick(g.Rand, 0, 1, 1+g.IntN(8), 1+g.IntN(100))
 	case stepCompact:
 		s.count, s.percent, s.beside = g.IntN(3), pick(g.Rand, 0, 1, 1+g.IntN(99), 1+g.IntN(99)), g.IntN(3) == 0
+		s.only = pick(g.Rand, 0, 0, stepAppend, stepVote)
 	default:
 	}
 	return s
@@ -220,7 +224,15 @@ func (g generator) ebb(nth int) []step {
 	compact := func(percent, keep int, beside bool) step {
 		return step{kind: stepCompact, seed: g.Uint64(), percent: percent, count: keep, beside: beside}
 	}
-	most := []step{compact(80, 0, true), compact(0, 0, false), compact(75, 0, false), compact(0, g.IntN(9), true), g.draw(stepSnapshot)}[nth%5]
+	during := func(kind stepKind) step {
+		s := compact(75, 0, true)
+		s.only = kind
+		return s
+	}
+	most := []step{
+		compact(80, 0, true), compact(0, 0, false), compact(75, 0, false), compact(0, g.IntN(9), true),
+		g.draw(stepSnapshot), during(stepVote), during(stepAppend),
+	}[nth%7]
 	return slices.Concat(
 		g.reopened(2),
 		g.reopened(3, step{kind: stepReplace, seed: g.Uint64(), percent: 25 + g.IntN(10)}),
@@ -231,7 +243,7 @@ func (g generator) ebb(nth int) []step {
 
 // wavesUpTo returns the waves whose highest has that many MiB.
 func wavesUpTo(highest int) workload {
-	sizes := []int{16, 14, 18, 14, 14, 2}
+	sizes := []int{16, 14, 18, 14, 14, 16, 14, 2}
 	for i := range sizes {
 		sizes[i] = min(sizes[i], max(1, highest/4))
 	}

@@ -168,7 +168,7 @@ func (st *stream) call(from, to *member) error {
 func (st *stream) checkResponse(m *message, req, resp any) {
 	who := fmt.Sprintf("request %d to %s", m.i+1, nodeName(st.peer))
 	if !m.answered.Load() {
-		st.fail(st.step, fmt.Errorf("%s succeeded with %+v, but the node had not responded, or with an error", who, resp))
+		st.fail(st.step, fmt.Errorf("%s succeeded, but the node had not answered it, or with an error: the response is invented, or belongs to another request", who))
 	}
 	if err := sameMessage(st.strict, "response", resp, m.resp); err != nil {
 		st.fail(st.step, fmt.Errorf("%s did not get its own response: %w", who, err))

@@ -41,7 +41,7 @@ type spread string
 const (
 	exactly spread = "exactly"
 	upTo    spread = "up to"
-	falling spread = "one less each time, from" // so that the encoded length meets a limit exactly
+	falling spread = "falling sizes from" // so that the encoded length meets a limit exactly
 )
 
 // A step is what one of Raft's goroutines does for a while, for each of some peers. Any steps may
