@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/forkbikash/keyval/logstore/internal/kit"
@@ -143,6 +144,11 @@ func (r *run) stop(s step) error {
 
 func (r *run) open(s step) error {
 	a, err := r.ask(request{Open: r.dir})
+	if err == nil && r.restarted && r.struck && !r.tolerates() && mentionsFault(a.Err) {
+		// Linux reports a failed write of a mapped file to its next sync, even in another process, but only once.
+		r.amend(", which reports the earlier fault, and open again")
+		a, err = r.ask(request{Open: r.dir})
+	}
 	if err == nil && a.Err != "" {
 		if r.state = dead; r.tolerates() {
 			r.amend(", which fails")
@@ -158,6 +164,10 @@ func (r *run) open(s step) error {
 		return r.verify(s, 1, true) // reads may set up what a write needs, so few come first
 	}
 	return r.verify(s, r.reads, true)
+}
+
+func mentionsFault(text string) bool {
+	return strings.Contains(text, syscall.EIO.Error()) || strings.Contains(text, syscall.ENOSPC.Error())
 }
 
 // tolerates reports whether the store has a reason to return errors.
