@@ -83,7 +83,7 @@ type CrashResult struct {
 	// NotChecked says why the kit could not observe the store in this part, if so.
 	NotChecked string `json:"not_checked,omitempty"`
 
-	// Note is a remark on the part, as a predicate: "began no new file within 140 MiB".
+	// Note is a remark on the part, as a predicate: "began no new file".
 	Note string `json:"note,omitempty"`
 }
 

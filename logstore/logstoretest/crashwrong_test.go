@@ -127,7 +127,7 @@ func TestCrashFailureIsShrunk(t *testing.T) {
 func TestCrashSaysThatNoFileChanged(t *testing.T) {
 	k := startCrash(t, openDiary(honest))
 	k.cutCount = 2
-	if got := k.survey(k.faults, cutsPart)[0]; len(got.Failures) > 0 || !strings.Contains(got.Note, "no new file within 2 MiB") {
+	if got := k.survey(k.faults, cutsPart)[0]; len(got.Failures) > 0 || !strings.Contains(got.Note, "no new file while it appended 2 MiB") {
 		t.Errorf("got %+v, want a note and no failure", got)
 	}
 }
