@@ -235,7 +235,8 @@ func (c *cluster) find(n *member, req any) (latest *message) {
 		if m.receiver.ID != n.id && m.receiver.Address != addr {
 			continue
 		}
-		if m.place == at {
+		// TimeoutNow has no term, so only its sender tells one from another that is late or repeated.
+		if now, ok := req.(*raft.TimeoutNowRequest); m.place == at && (!ok || bytes.Equal(now.ID, m.header.ID)) {
 			return m
 		}
 		latest = cmp.Or(latest, m)
