@@ -137,7 +137,8 @@ func (v Value) hash() uint64 {
 func (v Value) pack(scratch *[]byte) (_ Value, ok bool) {
 	compress := func(s string) (saves bool) {
 		head := Value{data: s}.head()
-		b := append(slices.Grow((*scratch)[:0], hashBytes+headBytes+s2.MaxEncodedLen(len(s)))[:hashBytes], head...)
+		b := slices.Grow((*scratch)[:0], hashBytes+headBytes+s2.MaxEncodedLen(len(s)))[:hashBytes]
+		b = append(b, head...)
 		*scratch = b[:len(b)+len(s2.Encode(b[len(b):cap(b)], bytesOf(s[len(head):])))]
 		return len(*scratch) <= len(s)/4*3 || packAll
 	}
