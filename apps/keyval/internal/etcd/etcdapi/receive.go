@@ -70,12 +70,20 @@ func (in *incoming) reserve(ctx context.Context, size int) error {
 	in.done()
 	ctx, release := context.WithTimeout(ctx, 2*in.s.Timeout)
 	in.release = release
-	for !in.s.HTTP.ReserveMemory(ctx, size) {
-		if ctx.Err() != nil {
-			return rpctypes.ErrGRPCRequestTooManyRequests
-		}
+	if !in.s.awaitMemory(ctx, ctx, size) {
+		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	return nil
+}
+
+// awaitMemory reserves size bytes until held ends. It reports false if ctx ends before they are free.
+func (s *Server) awaitMemory(ctx, held context.Context, size int) bool {
+	for !s.HTTP.ReserveMemory(held, size) {
+		if ctx.Err() != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // admitEntries refuses a request with too many entries, and reserves memory for the others. Held is how

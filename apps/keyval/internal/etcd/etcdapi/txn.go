@@ -92,12 +92,7 @@ func (s *Server) runLocally(ctx context.Context, c *commandpb.Command) (fsm.Resu
 // reports false if ctx ends first.
 func (s *Server) reserveAnswer(ctx context.Context, r *fsm.Result) bool {
 	size := min(packedIn(r.Steps), maxReserved)
-	for size > largeRequest && !s.HTTP.ReserveMemory(untilSent(ctx), size) {
-		if ctx.Err() != nil {
-			return false
-		}
-	}
-	return true
+	return size <= largeRequest || s.awaitMemory(ctx, untilSent(ctx), size)
 }
 
 // packedIn returns the plain size of the packed values in steps.
