@@ -396,7 +396,7 @@ var wrongBasics = map[string]wrong{
 		return err
 	}),
 
-	"nobody": sends(func(_ *twisted, c call) error {
+	"no-listener": sends(func(_ *twisted, c call) error {
 		if err := c.send(); err != nil && !contains(err, "no listener at that address") {
 			return err
 		}
