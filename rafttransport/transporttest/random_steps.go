@@ -208,8 +208,9 @@ func (p *plan) many(n int, s *step) []*step {
 	return group
 }
 
-// everySize adds each operation, and those that carry data in each power of two up to most bytes.
-func (p *plan) everySize(most int) *plan {
+// everySize adds each operation, those that carry data in each power of two up to most bytes, and a crowd
+// of concurrent steps on one way.
+func (p *plan) everySize(most, crowd int) *plan {
 	const burst = 520 // requests: enough to go around a ring of buffers, or a counter of one byte twice
 	var groups [][]*step
 	var again []*step
@@ -249,7 +250,7 @@ func (p *plan) everySize(most int) *plan {
 		s.to, s.fault, s.entries, s.size, s.spread = s.to[:1], "", 1, bytes+s.count, falling
 		groups = append(groups, []*step{s})
 	}
-	groups = append(groups, p.many(40, p.towards(0, p.light())))
+	groups = append(groups, p.many(crowd, p.towards(0, p.light())))
 	for _, i := range p.Perm(len(groups)) {
 		p.add(groups[i]...)
 	}

@@ -42,7 +42,7 @@ func randomRules() []Rule {
 
 // everydayPlans keep restarts apart, because each may cost a timeout.
 func everydayPlans(r *rand.Rand) []*plan {
-	plans := []*plan{newPlan(r, 3, rejected, refused).everySize(maxRequestBytes)}
+	plans := []*plan{newPlan(r, 3, rejected, refused).everySize(maxRequestBytes, 40)}
 	for range 4 {
 		plans = append(plans, newPlan(r, 3+r.IntN(2), rejected, refused, abandoned).restarts())
 	}
@@ -57,7 +57,8 @@ func timeoutPlans(r *rand.Rand) (plans []*plan) {
 	return append(plans, newPlan(r, 3).timeout(opSnapshot, unread, true), newPlan(r, 3).timeout(opSnapshot, shortened, true))
 }
 
-func calmPlans(r *rand.Rand) []*plan { return []*plan{newPlan(r, 3).everySize(1 << 20)} }
+// calmPlans have a small crowd, because a listener may limit the handshakes that it has in progress.
+func calmPlans(r *rand.Rand) []*plan { return []*plan{newPlan(r, 3).everySize(1<<20, 12)} }
 
 // explore runs each plan on its own cluster, and reports the first violation.
 func explore(strict bool, generate func(*rand.Rand) []*plan) func(*lab) error {

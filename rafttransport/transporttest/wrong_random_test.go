@@ -85,7 +85,7 @@ func TestFailureIsShrunk(t *testing.T) {
 			}
 		})
 		err := Rule{generated: true, check: explore(false, calmPlans)}.Check(names(), forgetful(new(memtransport.Network)))
-		want := regexp.MustCompile(`(?s)^seed \d+, step \d+ .*first in LeadershipTransfer.*\nThe nodes start,\n[^\n]*InstallSnapshot[^\n]*\n[^\n]*RequestVote[^\n]*\nRepeat the run with ` + SeedEnv)
+		want := regexp.MustCompile(`(?s)^seed \d+, step \d+ .*first in LeadershipTransfer.*\nThe nodes start,\n([^\n]*(InstallSnapshot|RequestVote)[^\n]*\n){2}Repeat the run with ` + SeedEnv)
 		if err == nil || !want.MatchString(err.Error()) {
 			t.Errorf("got %v, want a match of %s", err, want)
 		}
