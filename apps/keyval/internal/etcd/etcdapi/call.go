@@ -79,11 +79,8 @@ func (s *Server) serveUnary(ctx context.Context, request any, info *grpc.UnarySe
 	if err := s.needsLeader(ctx); err != nil {
 		return nil, err
 	}
-	switch info.FullMethod {
-	case pb.Lease_LeaseLeases_FullMethodName, pb.KV_Txn_FullMethodName, pb.KV_Put_FullMethodName, pb.KV_DeleteRange_FullMethodName:
+	if info.FullMethod == pb.Lease_LeaseLeases_FullMethodName {
 		ctx = context.WithValue(ctx, untilSentKey{}, ctx)
-	case pb.KV_Range_FullMethodName:
-		handler = s.serveRange
 	}
 	if !longLived[info.FullMethod] {
 		return s.serve(ctx, info.FullMethod, request, handler)
@@ -167,7 +164,7 @@ func (s *Server) serve(ctx context.Context, name string, request any, handler gr
 	call := service.Call{
 		Name: name, Patient: true, Abandoned: clientOf(ctx, name),
 		Here: func(ctx context.Context) (err error) {
-			answer, err = handler(ctx, request)
+			answer, err = s.handle(ctx, request, handler)
 			return err
 		},
 		Elsewhere: func(ctx context.Context, leader node.Peer, _ bool) (err error) {
@@ -247,7 +244,7 @@ func outOfTime(ctx context.Context) error {
 }
 
 // forward sends a request to the leader and returns the leader's response or error.
-func (s *Server) forward(ctx context.Context, leader node.Peer, name string, request proto.Message) (proto.Message, error) {
+func (s *Server) forward(ctx context.Context, leader node.Peer, name string, request proto.Message) (any, error) {
 	body, err := proto.Marshal(request)
 	if err != nil {
 		return nil, err
@@ -287,8 +284,10 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 // Call serves a call that a follower has forwarded: see [service.Calls].
 func (s *Server) Call(ctx context.Context, from *Caller, name string, request []byte) (reply []byte, refused bool) {
 	answer, err := s.serveForwarded(withCaller(ctx, from), name, request)
-	if err == nil {
-		reply, err = proto.Marshal(answer)
+	if a, ok := answer.(*lazyAnswer); ok {
+		reply = a.bytes()
+	} else if err == nil {
+		reply, err = proto.Marshal(answer.(proto.Message))
 	}
 	if err != nil {
 		reply, _ = proto.Marshal(status.Convert(asStatus(err)).Proto()) // a status can always be encoded
@@ -296,19 +295,15 @@ func (s *Server) Call(ctx context.Context, from *Caller, name string, request []
 	return reply, err != nil
 }
 
-func (s *Server) serveForwarded(ctx context.Context, name string, request []byte) (proto.Message, error) {
+func (s *Server) serveForwarded(ctx context.Context, name string, request []byte) (any, error) {
 	m := s.methods[name]
 	if m == nil {
 		return nil, status.Errorf(codes.Unimplemented, "the leader, %s, does not know the call %s: is it an older release?", s.node.ID(), name)
 	}
 	decode := func(into any) error { return s.unmarshal(request, into.(proto.Message)) }
-	answer, err := m.handler(m.impl, ctx, decode, func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+	return m.handler(m.impl, ctx, decode, func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 		return s.serve(ctx, name, request, handler)
 	})
-	if err != nil {
-		return nil, err
-	}
-	return answer.(proto.Message), nil
 }
 
 // httpStatus returns the HTTP status for an error's gRPC code.
@@ -493,6 +488,18 @@ func subcall[Q proto.Message, A any](ctx context.Context, s *Server, name string
 	got, err := s.serve(ctx, name, request, func(ctx context.Context, r any) (any, error) { return call(ctx, r.(Q)) })
 	if err != nil {
 		return answer, err
+	}
+	return got.(A), nil
+}
+
+// keysSubcall is like subcall, for the calls that [Server.handle] serves itself.
+func keysSubcall[A proto.Message](ctx context.Context, s *Server, name string, request proto.Message) (answer A, err error) {
+	got, err := s.serve(ctx, name, request, nil)
+	if err != nil {
+		return answer, err
+	}
+	if a, ok := got.(*lazyAnswer); ok { // the leader's response is whole
+		got = a.unpack()
 	}
 	return got.(A), nil
 }

@@ -112,9 +112,6 @@ func (s *Server) propose(ctx context.Context, c *commandpb.Command) (fsm.Result,
 		err = r.Err
 	}
 	s.refused.note(s.node, err)
-	if err == nil && !s.reserveAnswer(ctx, &r) {
-		err = rpctypes.ErrGRPCTimeout // the client must assume that the write was applied
-	}
 	return r, err
 }
 

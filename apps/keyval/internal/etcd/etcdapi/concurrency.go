@@ -48,7 +48,7 @@ func (l lockServer) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3lockp
 
 // Unlock implements v3lockpb.LockServer.
 func (l lockServer) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lockpb.UnlockResponse, error) {
-	deleted, err := subcall(ctx, l.s, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: r.Key}, l.s.DeleteRange)
+	deleted, err := keysSubcall[*pb.DeleteRangeResponse](ctx, l.s, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: r.Key})
 	if err != nil {
 		return nil, textOnly(err)
 	}
@@ -117,17 +117,17 @@ func (e electionServer) whileElected(ctx context.Context, elected *v3electionpb.
 	if elected == nil {
 		return nil, errNoKey
 	}
-	return subcall(ctx, e.s, pb.KV_Txn_FullMethodName, &pb.TxnRequest{
+	return keysSubcall[*pb.TxnResponse](ctx, e.s, pb.KV_Txn_FullMethodName, &pb.TxnRequest{
 		Compare: []*pb.Compare{{
 			Key: elected.Key, Target: pb.Compare_CREATE, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: elected.Rev},
 		}},
 		Success: []*pb.RequestOp{o},
-	}, e.s.Txn)
+	})
 }
 
 // Leader implements v3electionpb.ElectionServer.
 func (e electionServer) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3electionpb.LeaderResponse, error) {
-	answer, err := subcall(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queueOf(r.Name)), e.s.Range)
+	answer, err := keysSubcall[*pb.RangeResponse](ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queueOf(r.Name)))
 	if err == nil && len(answer.Kvs) == 0 {
 		err = errNoElected
 	}
@@ -144,7 +144,7 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 	ctx, end := whileAllowed(stream.Context(), service.ToRead(fsm.Prefix(string(queue))))
 	defer end()
 	for {
-		answer, err := subcall(ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue), e.s.Range)
+		answer, err := keysSubcall[*pb.RangeResponse](ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue))
 		if err != nil {
 			return textOnly(cmp.Or(context.Cause(ctx), err))
 		}
@@ -217,7 +217,7 @@ func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []
 	}}
 	// If the client gives up meanwhile, the result is still needed to remove its key.
 	answer, err := repeat(ctx, func() (*pb.TxnResponse, error) {
-		return subcall(context.WithoutCancel(ctx), s, pb.KV_Txn_FullMethodName, t, s.Txn)
+		return keysSubcall[*pb.TxnResponse](context.WithoutCancel(ctx), s, pb.KV_Txn_FullMethodName, t)
 	})
 	if err != nil {
 		return nil, err
@@ -269,7 +269,7 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
 	}
 	for {
-		next, err := subcall(ctx, c.s, pb.KV_Range_FullMethodName, before, c.s.Range)
+		next, err := keysSubcall[*pb.RangeResponse](ctx, c.s, pb.KV_Range_FullMethodName, before)
 		if err != nil {
 			return nil, false, err
 		}
@@ -283,7 +283,7 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 			return nil, false, err
 		}
 	}
-	own, err := subcall(ctx, c.s, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: c.key}, c.s.Range)
+	own, err := keysSubcall[*pb.RangeResponse](ctx, c.s, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: c.key})
 	if err != nil {
 		return nil, false, err
 	}
@@ -317,7 +317,7 @@ func (c *contender) leave(ctx context.Context) {
 		Success: remove,
 	}
 	ctx = withCaller(context.WithoutCancel(ctx), callerIn(ctx).Detached()) // its token may be revoked
-	_, err := subcall(withClient(ctx, nil), c.s, pb.KV_Txn_FullMethodName, t, c.s.Txn)
+	_, err := keysSubcall[*pb.TxnResponse](withClient(ctx, nil), c.s, pb.KV_Txn_FullMethodName, t)
 	if err != nil {
 		c.s.Logger.Info("could not remove a client from the queue: its key stays until its lease ends", "key", string(c.key), "error", err)
 	}

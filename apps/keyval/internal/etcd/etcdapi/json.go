@@ -334,11 +334,14 @@ func (j *jsonStream) SendMsg(m any) error {
 
 // message returns a response of the call, decoding it if the handler had already encoded it.
 func (c *jsonCall) message(m any) (proto.Message, error) {
-	if answer, is := m.(proto.Message); is {
-		return answer, nil
+	switch m := m.(type) {
+	case proto.Message:
+		return m, nil
+	case *lazyAnswer:
+		return m.unpack(), nil
 	}
 	answer := c.answer.New().Interface()
-	return answer, m.(interface{ into(proto.Message) error }).into(answer)
+	return answer, m.(encoded).into(answer)
 }
 
 // wrapJSON returns an object whose only field has text as its value, with room for a newline after it.

@@ -6,99 +6,94 @@ import (
 	"net/http"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
 // jsonPiece is the size of the largest message that is encoded as a whole.
 const jsonPiece = 32 << 10
 
-// answerJSON sends a message or a *[rangeAnswer]. A large one is encoded while it is sent: its values are
+// answerJSON sends a message or a *[lazyAnswer]. A large one is encoded while it is sent: its values are
 // the state's own memory, and its text would need several times as much for each request.
 func answerJSON(w http.ResponseWriter, answer any) {
-	m, _ := answer.(proto.Message)
-	if r, is := answer.(*rangeAnswer); is {
-		if r.itemsSize() > jsonPiece {
-			streamJSON(w, func(to jsonWriter) error { return to.rangeAnswer(r) })
-			return
-		}
-		m = r.unpacked()
+	a, ok := answer.(*lazyAnswer)
+	if !ok {
+		a = &lazyAnswer{message: answer.(proto.Message)}
 	}
-	if proto.Size(m) > jsonPiece {
-		streamJSON(w, func(to jsonWriter) error { return to.message(m.ProtoReflect()) })
+	w.Header()["Content-Type"] = typeJSON
+	if proto.Size(a.message)+a.keysSize() > jsonPiece {
+		to := jsonWriter{bufio.NewWriterSize(w, jsonPiece), a.keys}
+		if to.message(a.message.ProtoReflect()) != nil || to.Flush() != nil {
+			panic(http.ErrAbortHandler) // a partial response must not look complete
+		}
 		return
 	}
-	text, err := encodeJSON(m)
+	text, err := encodeJSON(a.unpack())
 	if err != nil {
 		answerError(w, err)
 		return
 	}
-	w.Header()["Content-Type"] = typeJSON
 	_, _ = w.Write(text) // the client may have left
 }
 
-func streamJSON(w http.ResponseWriter, write func(jsonWriter) error) {
-	w.Header()["Content-Type"] = typeJSON
-	to := jsonWriter{bufio.NewWriterSize(w, jsonPiece)}
-	if write(to) != nil || to.Flush() != nil {
-		panic(http.ErrAbortHandler) // a partial response must not look complete
-	}
-}
-
 // jsonWriter writes what [encodeJSON] returns, in pieces. After an error, all writes fail.
-type jsonWriter struct{ *bufio.Writer }
+type jsonWriter struct {
+	*bufio.Writer
+	keys map[proto.Message][]fsm.KeyValue // see lazyAnswer
+}
 
 func (w jsonWriter) text(s string) { _, _ = w.WriteString(s) }
 
+// message writes m, which must have a field if it is large or lacks keys.
 func (w jsonWriter) message(m protoreflect.Message) error {
-	if proto.Size(m.Interface()) <= jsonPiece {
+	if !w.mayLackKeys(m.Interface()) && proto.Size(m.Interface()) <= jsonPiece {
 		text, err := encodeJSON(m.Interface())
 		if err == nil {
 			_, err = w.Write(text)
 		}
 		return err
 	}
-	return w.fields(m, w.field)
-}
-
-// rangeAnswer writes an answer that has items, and unpacks one at a time.
-func (w jsonWriter) rangeAnswer(r *rangeAnswer) error {
-	m := &pb.RangeResponse{Header: r.header, Kvs: []*mvccpb.KeyValue{{}}, More: r.more, Count: r.count}
-	return w.fields(m.ProtoReflect(), func(m protoreflect.Message, f protoreflect.FieldDescriptor) error {
-		if f.Number() != fieldRangeKeys {
-			return w.field(m, f)
-		}
-		return w.messages(f, len(r.items), func(i int) protoreflect.Message { return keyValue(new(r.item(i))).ProtoReflect() })
-	})
-}
-
-// fields writes an object, and calls field for each field of m that is set. There must be one.
-func (w jsonWriter) fields(m protoreflect.Message, field func(protoreflect.Message, protoreflect.FieldDescriptor) error) error {
-	fields, before := m.Descriptor().Fields(), "{"
+	keys, fields, before := w.keys[m.Interface()], m.Descriptor().Fields(), "{"
 	for i := range fields.Len() {
-		if f := fields.Get(i); m.Has(f) {
+		var err error
+		switch f := fields.Get(i); {
+		case m.Has(f):
 			w.text(before)
-			if err := field(m, f); err != nil {
-				return err
-			}
-			before = ","
+			err = w.field(m, f)
+		case len(keys) > 0 && f == keysField(m): // one is unpacked at a time
+			w.text(before)
+			err = w.messages(f, len(keys), func(i int) protoreflect.Message { return keyValue(&keys[i]).ProtoReflect() })
+		default:
+			continue
 		}
+		if err != nil {
+			return err
+		}
+		before = ","
 	}
 	return w.WriteByte('}')
 }
 
+func (w jsonWriter) mayLackKeys(m proto.Message) bool {
+	switch m.(type) {
+	case *pb.TxnResponse, *pb.ResponseOp:
+		return len(w.keys) > 0
+	}
+	return w.keys[m] != nil
+}
+
 func (w jsonWriter) field(m protoreflect.Message, f protoreflect.FieldDescriptor) error {
-	name, value := `"`+f.TextName()+`":`, m.Get(f)
+	value := m.Get(f)
 	switch {
 	case f.Kind() == protoreflect.MessageKind && f.IsList():
 		list := value.List()
 		return w.messages(f, list.Len(), func(i int) protoreflect.Message { return list.Get(i).Message() })
 	case f.Kind() == protoreflect.MessageKind && !f.IsMap():
-		w.text(name)
-		return w.message(value.Message())
+		return w.messages(f, 1, func(int) protoreflect.Message { return value.Message() })
 	case f.Kind() == protoreflect.BytesKind && !f.IsList():
-		w.text(name + `"`)
+		w.text(`"` + f.TextName() + `":"`)
 		encoder := base64.NewEncoder(base64.StdEncoding, w)
 		_, _ = encoder.Write(value.Bytes())
 		_ = encoder.Close()
@@ -113,9 +108,12 @@ func (w jsonWriter) field(m protoreflect.Message, f protoreflect.FieldDescriptor
 	return err
 }
 
-// messages writes a field with a list of n messages, at least one.
+// messages writes a field with n messages: one, or more if it is a list.
 func (w jsonWriter) messages(f protoreflect.FieldDescriptor, n int, at func(int) protoreflect.Message) error {
-	before := `"` + f.TextName() + `":[`
+	if w.text(`"` + f.TextName() + `":`); !f.IsList() {
+		return w.message(at(0))
+	}
+	before := "["
 	for i := range n {
 		w.text(before)
 		if err := w.message(at(i)); err != nil {

@@ -283,7 +283,7 @@ type rangeReceiver struct {
 func (r rangeReceiver) Context() context.Context { return r.ctx }
 
 func (r rangeReceiver) SendMsg(part any) error {
-	r.receive(part.(rangePart).unpacked())
+	r.receive(part.(*lazyAnswer).unpack().(*pb.RangeStreamResponse).RangeResponse)
 	return nil
 }
 

@@ -45,18 +45,20 @@ func checkRange(r *pb.RangeRequest) error {
 	return nil
 }
 
-// Range implements pb.KVServer. Calls from clients go to [Server.serveRange] instead.
-func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	answer, err := s.serveRange(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	return answer.(*rangeAnswer).unpacked(), nil
+// A rangeAnswer is a response and the keys that it lacks.
+type rangeAnswer struct {
+	*pb.RangeResponse
+	items []fsm.KeyValue
 }
 
-// serveRange is a [grpc.UnaryHandler] that returns a *[rangeAnswer].
-func (s *Server) serveRange(ctx context.Context, request any) (any, error) {
-	r := request.(*pb.RangeRequest)
+// part returns the answer as a message of a stream.
+func (a *rangeAnswer) part() *lazyAnswer {
+	part := &lazyAnswer{message: &pb.RangeStreamResponse{RangeResponse: a.RangeResponse}}
+	part.add(a.RangeResponse, a.items)
+	return part
+}
+
+func (s *Server) serveRange(ctx context.Context, r *pb.RangeRequest) (*lazyAnswer, error) {
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
@@ -67,7 +69,11 @@ func (s *Server) serveRange(ctx context.Context, request any) (any, error) {
 	if err := mayRead(ctx, keys); err != nil {
 		return nil, err
 	}
-	return s.readWithRetry(ctx, r, keys, 0)
+	answer, err := s.readWithRetry(ctx, r, keys, 0)
+	if err != nil {
+		return nil, err
+	}
+	return lazily(answer.RangeResponse, answer.items), nil
 }
 
 // readWithRetry calls read, and retries if the newest revision is compacted during the read.
@@ -125,7 +131,7 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeA
 	case err != nil:
 		return nil, err
 	case r.Revision == 1: // before the first write; to the node, revision 0 would mean the newest
-		return &rangeAnswer{header: s.header(s.node.Revision())}, nil
+		return &rangeAnswer{RangeResponse: &pb.RangeResponse{Header: s.header(s.node.Revision())}}, nil
 	case len(r.RangeEnd) == 0 && !filters(r) && !r.CountOnly:
 		return s.readOne(r, at)
 	case r.CountOnly:
@@ -133,7 +139,7 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeA
 		if r.Revision > 0 {
 			now = s.node.Revision()
 		}
-		return &rangeAnswer{header: s.header(now), count: int64(n)}, err
+		return &rangeAnswer{RangeResponse: &pb.RangeResponse{Header: s.header(now), Count: int64(n)}}, err
 	}
 	items, more, at, err := s.list(r, keys, at)
 	if err != nil {
@@ -150,21 +156,24 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeA
 	if r.Revision > 0 {
 		at = s.node.Revision()
 	}
-	answer.header = s.header(at)
+	answer.Header = s.header(at)
 	return answer, nil
 }
 
 func (s *Server) readOne(r *pb.RangeRequest, at uint64) (*rangeAnswer, error) {
 	got := s.node.Get(r.Key)
-	answer := &rangeAnswer{header: s.header(got.Revision), keysOnly: r.KeysOnly}
+	answer := &rangeAnswer{RangeResponse: &pb.RangeResponse{Header: s.header(got.Revision)}}
 	if r.Revision > 0 {
 		var err error
 		if got, err = s.node.GetAt(r.Key, at); err != nil {
 			return nil, err
 		}
 	}
+	if r.KeysOnly {
+		got.Value = fsm.Value{}
+	}
 	if got.Found {
-		answer.items, answer.count = []fsm.KeyValue{foundAs(r.Key, got)}, 1
+		answer.items, answer.Count = []fsm.KeyValue{foundAs(r.Key, got)}, 1
 	}
 	return answer, nil
 }
@@ -220,7 +229,7 @@ func filters(r *pb.RangeRequest) bool {
 // answerRange filters, sorts and truncates items. Count is the number of keys in the range.
 func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *rangeAnswer {
 	if r.CountOnly {
-		return &rangeAnswer{count: int64(count)}
+		return &rangeAnswer{RangeResponse: &pb.RangeResponse{Count: int64(count)}}
 	}
 	more := r.Limit > 0 && uint64(len(items)) < count && !filters(r)
 	if filters(r) {
@@ -236,7 +245,12 @@ func answerRange(r *pb.RangeRequest, items []fsm.KeyValue, count uint64) *rangeA
 	if r.Limit > 0 && int64(len(items)) > r.Limit {
 		items, more = items[:r.Limit], true
 	}
-	return &rangeAnswer{items: items, keysOnly: r.KeysOnly, count: int64(count), more: more}
+	if r.KeysOnly && r.SortTarget == pb.RangeRequest_VALUE { // the values were read only for sorting
+		for i := range items {
+			items[i].Value = fsm.Value{}
+		}
+	}
+	return &rangeAnswer{&pb.RangeResponse{Count: int64(count), More: more}, items}
 }
 
 func outside(revision, least, limit int64) bool {
@@ -301,7 +315,7 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 		if err != nil {
 			return err
 		}
-		return stream.SendMsg(rangePart{answer})
+		return stream.SendMsg(answer.part())
 	}
 	part := proto.CloneOf(r)
 	var header *pb.ResponseHeader
@@ -318,25 +332,25 @@ func (s *Server) RangeStream(r *pb.RangeRequest, stream pb.KV_RangeStreamServer)
 			return err
 		}
 		if header == nil {
-			header = answer.header
+			header = answer.Header
 		}
 		if part.Revision <= 0 {
 			part.Revision = header.Revision
 		}
 		sent += int64(len(answer.items))
-		last := r.CountOnly || !answer.more || sent == r.Limit
+		last := r.CountOnly || !answer.More || sent == r.Limit
 		if last {
 			// Clients watch from the revision after this one, so it must be that of the first
 			// part. A newer one would hide the writes since then.
-			answer.header = header
-			answer.count += sent - int64(len(answer.items))
+			answer.Header = header
+			answer.Count += sent - int64(len(answer.items))
 		} else {
 			part.Key = append([]byte(answer.items[len(answer.items)-1].Key), 0)
-			left = uint64(answer.count) - uint64(len(answer.items))
-			answer.header, answer.count, answer.more = nil, 0, false
-			limit = min(2*limit, max(1, limit*partBytes/int64(answer.itemsSize())))
+			left = uint64(answer.Count) - uint64(len(answer.items))
+			answer.Header, answer.Count, answer.More = nil, 0, false
+			limit = min(2*limit, max(1, limit*partBytes/int64(keysSize(answer.items))))
 		}
-		if err := stream.SendMsg(rangePart{answer}); err != nil || last {
+		if err := stream.SendMsg(answer.part()); err != nil || last {
 			return err
 		}
 	}

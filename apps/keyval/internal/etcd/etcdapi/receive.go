@@ -36,8 +36,8 @@ const (
 
 	// entryMemory estimates what an entry of a transaction takes, with its command and its result.
 	entryMemory = 512
-	// maxReserved caps an estimate for a request or its response, so that it fits into the smallest limit.
-	maxReserved = 32 << 20
+	// maxEntriesMemory caps that estimate for a request, so that it fits into the smallest limit.
+	maxEntriesMemory = 32 << 20
 	// maxMessageDepth is well above the nesting of any transaction that the state machine accepts.
 	maxMessageDepth = 100
 )
@@ -70,20 +70,12 @@ func (in *incoming) reserve(ctx context.Context, size int) error {
 	in.done()
 	ctx, release := context.WithTimeout(ctx, 2*in.s.Timeout)
 	in.release = release
-	if !in.s.awaitMemory(ctx, ctx, size) {
-		return rpctypes.ErrGRPCRequestTooManyRequests
-	}
-	return nil
-}
-
-// awaitMemory reserves size bytes until held ends. It reports false if ctx ends before they are free.
-func (s *Server) awaitMemory(ctx, held context.Context, size int) bool {
-	for !s.HTTP.ReserveMemory(held, size) {
+	for !in.s.HTTP.ReserveMemory(ctx, size) {
 		if ctx.Err() != nil {
-			return false
+			return rpctypes.ErrGRPCRequestTooManyRequests
 		}
 	}
-	return true
+	return nil
 }
 
 // admitEntries refuses a request with too many entries, and reserves memory for the others. Held is how
@@ -92,7 +84,7 @@ func (in *incoming) admitEntries(ctx context.Context, m proto.Message, entries, 
 	if err := in.s.checkEntries(m, entries); err != nil {
 		return err
 	}
-	if size := min(entries*entryMemory, maxReserved); size > held {
+	if size := min(entries*entryMemory, maxEntriesMemory); size > held {
 		return in.reserve(ctx, size)
 	}
 	return nil

@@ -16,23 +16,23 @@ import (
 
 // answerFrom lists the calls that are one command, and builds their responses from its result. A follower
 // can thus answer them without the leader's response: see [service.Caller.ForwardWrite].
-var answerFrom = map[string]func(s *Server, request proto.Message, r *fsm.Result) proto.Message{
-	pb.KV_Put_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+var answerFrom = map[string]func(s *Server, request proto.Message, r *fsm.Result) any{
+	pb.KV_Put_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) any {
 		return s.answerPut(r)
 	},
-	pb.KV_DeleteRange_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+	pb.KV_DeleteRange_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) any {
 		return s.answerDeletion(r)
 	},
-	pb.KV_Txn_FullMethodName: func(s *Server, request proto.Message, r *fsm.Result) proto.Message {
+	pb.KV_Txn_FullMethodName: func(s *Server, request proto.Message, r *fsm.Result) any {
 		return s.answerWhole(request.(*pb.TxnRequest), r)
 	},
-	pb.KV_Compact_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+	pb.KV_Compact_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) any {
 		return &pb.CompactionResponse{Header: s.header(r.Revision)}
 	},
-	pb.Lease_LeaseGrant_FullMethodName: func(s *Server, request proto.Message, r *fsm.Result) proto.Message {
+	pb.Lease_LeaseGrant_FullMethodName: func(s *Server, request proto.Message, r *fsm.Result) any {
 		return s.answerGrant(request.(*pb.LeaseGrantRequest), r)
 	},
-	pb.Lease_LeaseRevoke_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) proto.Message {
+	pb.Lease_LeaseRevoke_FullMethodName: func(s *Server, _ proto.Message, r *fsm.Result) any {
 		return &pb.LeaseRevokeResponse{Header: s.header(r.Revision)}
 	},
 }

@@ -123,7 +123,7 @@ type Server struct {
 
 	saving chan struct{} // holds a value for each snapshot that is being sent
 
-	pb.UnimplementedKVServer
+	pb.UnimplementedKVServer // see handle
 	pb.UnimplementedWatchServer
 	pb.UnimplementedLeaseServer
 	pb.UnimplementedClusterServer

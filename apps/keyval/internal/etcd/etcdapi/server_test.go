@@ -283,7 +283,7 @@ func TestReadsOfNewestRevisionAreRetried(t *testing.T) {
 	once := alwaysCompacted{n.Node, func() { s.node = n.Node }}
 	for _, revision := range []int64{0, -1} {
 		s.node = once
-		if _, err := s.Range(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision}); err != nil {
+		if _, err := s.serveRange(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision}); err != nil {
 			t.Errorf("Range at %d: %v", revision, err)
 		}
 		s.node = once
@@ -306,7 +306,7 @@ func TestRangeStopsRetryingWhenCanceled(t *testing.T) {
 			t.Fatal("Range kept reading after it was canceled")
 		}
 	}}}
-	if _, err := s.Range(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}); err == nil {
+	if _, err := s.serveRange(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}); err == nil {
 		t.Error("Range succeeded, want an error")
 	}
 }

@@ -15,8 +15,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// Txn implements pb.KVServer.
-func (s *Server) Txn(ctx context.Context, t *pb.TxnRequest) (*pb.TxnResponse, error) {
+func (s *Server) serveTxn(ctx context.Context, t *pb.TxnRequest) (*lazyAnswer, error) {
 	c, err := s.txnCommand(t)
 	if err != nil {
 		return nil, err
@@ -58,11 +57,11 @@ func withLargeAnswer(t *commandpb.Txn) *commandpb.Command {
 	return &commandpb.Command{Op: &commandpb.Command_Txn{Txn: t}}
 }
 
-func (s *Server) answerWhole(t *pb.TxnRequest, result *fsm.Result) *pb.TxnResponse {
-	now := &pb.ResponseHeader{Revision: etcdRevision(result.Revision)}
-	answer := answerTxn(t, result.Succeeded, result.Steps, &txnRevision{now, now})
-	answer.Header = s.header(result.Revision)
-	return answer
+func (s *Server) answerWhole(t *pb.TxnRequest, result *fsm.Result) *lazyAnswer {
+	a, now := new(lazyAnswer), &pb.ResponseHeader{Revision: etcdRevision(result.Revision)}
+	whole := a.addTxn(t, result.Succeeded, result.Steps, &txnRevision{now, now})
+	whole.Header, a.message = s.header(result.Revision), whole
+	return a
 }
 
 // serializable reports whether all reads in both branches of t may be stale.
@@ -82,32 +81,7 @@ func (s *Server) runLocally(ctx context.Context, c *commandpb.Command) (fsm.Resu
 		return fsm.Result{}, err
 	}
 	r := s.node.Look(command.As(c, u.ID()))
-	if r.Err == nil && !s.reserveAnswer(ctx, &r) {
-		return r, errNoMemory
-	}
 	return r, r.Err
-}
-
-// reserveAnswer counts the values that the response to r unpacks toward the limit on requests in flight. It
-// reports false if ctx ends first.
-func (s *Server) reserveAnswer(ctx context.Context, r *fsm.Result) bool {
-	size := min(packedIn(r.Steps), maxReserved)
-	return size <= largeRequest || s.awaitMemory(ctx, untilSent(ctx), size)
-}
-
-// packedIn returns the plain size of the packed values in steps.
-func packedIn(steps []fsm.StepResult) (size int) {
-	for i := range steps {
-		size += packedIn(steps[i].Steps)
-		for _, items := range [...][]fsm.KeyValue{steps[i].Items, steps[i].Previous} {
-			for _, kv := range items {
-				if kv.Value.Packed() {
-					size += kv.Value.Len()
-				}
-			}
-		}
-	}
-	return size
 }
 
 func txnOf(t *pb.TxnRequest) *commandpb.Txn {
@@ -200,8 +174,8 @@ func (r *txnRevision) change() {
 	}
 }
 
-// answerTxn builds the response to t, which may be nested.
-func answerTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txnRevision) *pb.TxnResponse {
+// addTxn returns the response to t, which may be nested, and adds its keys to a.
+func (a *lazyAnswer) addTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txnRevision) *pb.TxnResponse {
 	branch := t.Success
 	if !succeeded {
 		branch = t.Failure
@@ -211,25 +185,24 @@ func answerTxn(t *pb.TxnRequest, succeeded bool, steps []fsm.StepResult, at *txn
 		step, one := &steps[i], &pb.ResponseOp{}
 		switch o := o.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			read := answerRange(o.RequestRange, step.Items, step.Count).unpacked()
+			read := answerRange(o.RequestRange, step.Items, step.Count)
 			read.Header = at.now
-			one.Response = &pb.ResponseOp_ResponseRange{ResponseRange: read}
+			a.add(read.RangeResponse, read.items)
+			one.Response = &pb.ResponseOp_ResponseRange{ResponseRange: read.RangeResponse}
 		case *pb.RequestOp_RequestPut:
 			at.change()
 			put := &pb.PutResponse{Header: at.now}
-			if len(step.Previous) > 0 {
-				put.PrevKv = keyValue(&step.Previous[0])
-			}
+			a.add(put, step.Previous)
 			one.Response = &pb.ResponseOp_ResponsePut{ResponsePut: put}
 		case *pb.RequestOp_RequestDeleteRange:
 			if step.Deleted > 0 {
 				at.change()
 			}
-			one.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: &pb.DeleteRangeResponse{
-				Header: at.now, Deleted: int64(step.Deleted), PrevKvs: keyValues(step.Previous),
-			}}
+			deletion := &pb.DeleteRangeResponse{Header: at.now, Deleted: int64(step.Deleted)}
+			a.add(deletion, step.Previous)
+			one.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: deletion}
 		case *pb.RequestOp_RequestTxn:
-			one.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: answerTxn(o.RequestTxn, step.Succeeded, step.Steps, at)}
+			one.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: a.addTxn(o.RequestTxn, step.Succeeded, step.Steps, at)}
 		}
 		answer.Responses[i] = one
 	}

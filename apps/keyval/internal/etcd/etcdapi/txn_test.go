@@ -90,7 +90,7 @@ func TestTxnOverLargeRange(t *testing.T) {
 		test.q.Key, test.q.RangeEnd = from, to
 		// Eight of these ranges cover more data than a transaction may return.
 		steps := append(slices.Repeat([]*pb.RequestOp{reading(test.q)}, 8), write)
-		r := must[*pb.TxnResponse](t)(nodes[0].server.Txn(withCaller(t.Context(), nodes[0].server.anonymous), &pb.TxnRequest{Success: steps}))
+		r := must[*lazyAnswer](t)(nodes[0].server.serveTxn(withCaller(t.Context(), nodes[0].server.anonymous), &pb.TxnRequest{Success: steps})).unpack().(*pb.TxnResponse)
 		if got := r.Responses[7].GetResponseRange(); len(got.Kvs) != 1 || string(got.Kvs[0].Key) != test.want || got.Count != keys || got.More != (test.q.Limit > 0) {
 			t.Errorf("%v: got %d keys of %d, more %v, want %s", test.q, len(got.Kvs), got.Count, got.More, test.want)
 		}

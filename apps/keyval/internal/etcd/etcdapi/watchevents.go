@@ -214,7 +214,7 @@ func (ws *watchStream) sendChanges(w *watcher, r *changesResponse, more bool) er
 type encoded [][]byte
 
 // codec is gRPC's protobuf codec, except that it passes encoded messages through and does not
-// copy the values of ranges.
+// copy the values of keys.
 type codec struct {
 	encoding.CodecV2
 	meter Meter // may be nil
@@ -233,10 +233,8 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 
 func (c codec) encode(v any) (mem.BufferSlice, error) {
 	switch v := v.(type) {
-	case *rangeAnswer:
-		return v.encode(false)
-	case rangePart:
-		return v.encode(true)
+	case *lazyAnswer:
+		return v.encode(v.message), nil
 	case encoded:
 		all := make(mem.BufferSlice, len(v))
 		for i, part := range v {

@@ -124,10 +124,11 @@ func (s *Server) callUnary(stream *socketStream) error {
 	if err != nil {
 		return err
 	}
-	if r, is := answer.(*rangeAnswer); is {
-		answer = r.unpacked()
+	m, err := stream.call.message(answer)
+	if err != nil {
+		return err
 	}
-	return stream.send("", answer.(proto.Message))
+	return stream.send("", m)
 }
 
 // hijacked keeps the connection that the WebSocket takes over. Only a deadline of that connection

@@ -57,8 +57,7 @@ func previousOf(r *fsm.Result) []fsm.KeyValue {
 	return r.Steps[0].Previous
 }
 
-// Put implements pb.KVServer.
-func (s *Server) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
+func (s *Server) servePut(ctx context.Context, r *pb.PutRequest) (*lazyAnswer, error) {
 	if err := checkPut(r); err != nil {
 		return nil, err
 	}
@@ -69,16 +68,11 @@ func (s *Server) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, er
 	return s.answerPut(&result), nil
 }
 
-func (s *Server) answerPut(result *fsm.Result) *pb.PutResponse {
-	answer := &pb.PutResponse{Header: s.header(result.Revision)}
-	if was := previousOf(result); len(was) > 0 {
-		answer.PrevKv = keyValue(&was[0])
-	}
-	return answer
+func (s *Server) answerPut(result *fsm.Result) *lazyAnswer {
+	return lazily(&pb.PutResponse{Header: s.header(result.Revision)}, previousOf(result))
 }
 
-// DeleteRange implements pb.KVServer.
-func (s *Server) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+func (s *Server) serveDeletion(ctx context.Context, r *pb.DeleteRangeRequest) (*lazyAnswer, error) {
 	if len(r.Key) == 0 {
 		return nil, rpctypes.ErrGRPCEmptyKey
 	}
@@ -89,10 +83,8 @@ func (s *Server) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb
 	return s.answerDeletion(&result), nil
 }
 
-func (s *Server) answerDeletion(result *fsm.Result) *pb.DeleteRangeResponse {
-	return &pb.DeleteRangeResponse{
-		Header: s.header(result.Revision), Deleted: int64(result.Deleted), PrevKvs: keyValues(previousOf(result)),
-	}
+func (s *Server) answerDeletion(result *fsm.Result) *lazyAnswer {
+	return lazily(&pb.DeleteRangeResponse{Header: s.header(result.Revision), Deleted: int64(result.Deleted)}, previousOf(result))
 }
 
 // Compact implements pb.KVServer.
@@ -126,12 +118,12 @@ func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(
 	case "/etcdserverpb.KV/Put":
 		r := new(pb.PutRequest)
 		if proto.Unmarshal(request, r) == nil && checkPut(r) == nil {
-			return mutationCommand(putOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerPut(result)) }
+			return mutationCommand(putOf(r)), func(result *fsm.Result) []byte { return s.answerPut(result).bytes() }
 		}
 	case "/etcdserverpb.KV/DeleteRange":
 		r := new(pb.DeleteRangeRequest)
 		if proto.Unmarshal(request, r) == nil && len(r.Key) > 0 {
-			return mutationCommand(deletionOf(r)), func(result *fsm.Result) []byte { return encodedAnswer(s.answerDeletion(result)) }
+			return mutationCommand(deletionOf(r)), func(result *fsm.Result) []byte { return s.answerDeletion(result).bytes() }
 		}
 	case "/etcdserverpb.KV/Txn":
 		t := new(pb.TxnRequest)
@@ -139,16 +131,10 @@ func (s *Server) Command(name string, request []byte) (*commandpb.Command, func(
 			return nil, nil
 		}
 		if c, err := s.txnCommand(t); err == nil && !command.ReadsOnly(c.GetTxn()) {
-			return c, func(result *fsm.Result) []byte { return encodedAnswer(s.answerWhole(t, result)) }
+			return c, func(result *fsm.Result) []byte { return s.answerWhole(t, result).bytes() }
 		}
 	}
 	return nil, nil
-}
-
-// encodedAnswer marshals a message built in this package, which cannot fail.
-func encodedAnswer(m proto.Message) []byte {
-	b, _ := proto.Marshal(m)
-	return b
 }
 
 // initialValue is the limit on a value's size while the setting max_value_bytes is unchanged.

@@ -1,8 +1,6 @@
 package etcdapi
 
 import (
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -10,9 +8,9 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// A range is encoded as a list of buffers in which the values are the state's own memory, and a packed
-// one is unpacked only when the connection takes it. Copying them into one message would need as much
-// memory again for each such request, and the garbage collections that follow would delay writes.
+// Keys are encoded as a list of buffers in which the values are the state's own memory. Copying them into
+// one message would need as much memory again for each such request, and the garbage collections that
+// follow would delay writes.
 const (
 	// sharedValue is the size from which a value is shared. Copying a smaller one is cheaper.
 	sharedValue = 256
@@ -22,12 +20,9 @@ const (
 	keyOverhead = 80
 )
 
-// Field numbers of etcd's messages.
+// Field numbers of KeyValue.
 const (
-	fieldStreamedRange = 1 // of RangeStreamResponse
-	fieldRangeKeys     = 2 // of RangeResponse
-
-	fieldKey     = 1 // of KeyValue
+	fieldKey     = 1
 	fieldCreate  = 2
 	fieldMod     = 3
 	fieldVersion = 4
@@ -35,87 +30,52 @@ const (
 	fieldLease   = 6
 )
 
-// rangeAnswer is a pb.RangeResponse whose values are still those of the state.
-type rangeAnswer struct {
-	header   *pb.ResponseHeader
-	items    []fsm.KeyValue
-	keysOnly bool
-	more     bool
-	count    int64
-}
-
-// rangePart is a pb.RangeStreamResponse.
-type rangePart struct{ *rangeAnswer }
-
-// into converts the part, for transports other than gRPC.
-func (p rangePart) into(m proto.Message) error { //nolint:unparam // see jsonCall.message
-	m.(*pb.RangeStreamResponse).RangeResponse = p.unpacked()
-	return nil
-}
-
-// item returns an item as the client gets it.
-func (a *rangeAnswer) item(i int) fsm.KeyValue {
-	kv := a.items[i]
-	if a.keysOnly {
-		kv.Value = fsm.Value{}
-	}
-	return kv
-}
-
-// unpacked returns the whole message.
-func (a *rangeAnswer) unpacked() *pb.RangeResponse {
-	r := &pb.RangeResponse{Header: a.header, Kvs: make([]*mvccpb.KeyValue, len(a.items)), More: a.more, Count: a.count}
-	for i := range a.items {
-		r.Kvs[i] = keyValue(new(a.item(i)))
-	}
-	return r
-}
-
-// itemsSize returns the length of the encoded items.
-func (a *rangeAnswer) itemsSize() (size int) {
-	for i := range a.items {
-		size += lengthSize(keySize(new(a.item(i))))
+// keysSize returns the length of the encoded keys.
+func keysSize(keys []fsm.KeyValue) (size int) {
+	for i := range keys {
+		size += lengthSize(keySize(&keys[i]))
 	}
 	return size
 }
 
-// encode returns the bytes that proto.Marshal would, for a RangeResponse or, if streamed, a RangeStreamResponse.
-func (a *rangeAnswer) encode(streamed bool) (mem.BufferSlice, error) {
-	header, end := &pb.RangeResponse{Header: a.header}, &pb.RangeResponse{More: a.more, Count: a.count}
-	size := proto.Size(header) + a.itemsSize() + proto.Size(end)
-	e := rangeEncoder{text: make([]byte, 0, min(size, sharedValue)+keyOverhead), left: size}
-	if streamed {
-		e.text = appendLength(e.text, fieldStreamedRange, size)
+// encodeWithKeys encodes a response from the fields before its keys, the keys, and the fields after them,
+// which may be nil.
+func encodeWithKeys(before proto.Message, keys []fsm.KeyValue, after proto.Message) mem.BufferSlice {
+	size := proto.Size(before) + keysSize(keys) + proto.Size(after)
+	e := keyEncoder{text: appendMessage(make([]byte, 0, min(size, sharedValue+keyOverhead)), before), left: size}
+	if len(keys) > 0 {
+		e.field = keysField(before.ProtoReflect()).Number()
 	}
-	var err error
-	if e.text, err = (proto.MarshalOptions{}).MarshalAppend(e.text, header); err != nil {
-		return nil, err
+	for i := range keys {
+		e.key(&keys[i])
 	}
-	for i := range a.items {
-		e.key(new(a.item(i)))
-	}
-	if e.text, err = (proto.MarshalOptions{}).MarshalAppend(e.text, end); err != nil {
-		return nil, err
-	}
+	e.text = appendMessage(e.text, after)
 	e.flush()
-	return e.buffers, nil
+	return e.buffers
 }
 
-// rangeEncoder collects the buffers of a response.
-type rangeEncoder struct {
+// appendMessage appends a message that was built in this package, and so can be encoded.
+func appendMessage(b []byte, m proto.Message) []byte {
+	b, _ = proto.MarshalOptions{}.MarshalAppend(b, m)
+	return b
+}
+
+// keyEncoder collects the buffers of a response.
+type keyEncoder struct {
+	field   protowire.Number // of the keys
 	buffers mem.BufferSlice
 	text    []byte // follows the buffers
 	left    int    // bounds the text that is still to come
 }
 
 // flush ends a buffer. The next one continues in the same array.
-func (e *rangeEncoder) flush() {
+func (e *keyEncoder) flush() {
 	if n := len(e.text); n > 0 {
 		e.buffers, e.text = append(e.buffers, mem.SliceBuffer(e.text[:n:n])), e.text[n:]
 	}
 }
 
-func (e *rangeEncoder) key(kv *fsm.KeyValue) {
+func (e *keyEncoder) key(kv *fsm.KeyValue) {
 	size, shared := keySize(kv), 0
 	if kv.Value.Len() >= sharedValue {
 		shared = kv.Value.Len()
@@ -126,10 +86,10 @@ func (e *rangeEncoder) key(kv *fsm.KeyValue) {
 		e.text = make([]byte, 0, max(need, min(e.left, textBytes)))
 	}
 	if shared == 0 {
-		e.text = appendKeyValue(e.text, fieldRangeKeys, kv)
+		e.text = appendKeyValue(e.text, e.field, kv)
 		return
 	}
-	e.text = appendUpToValue(e.text, fieldRangeKeys, kv)
+	e.text = appendUpToValue(e.text, e.field, kv)
 	e.flush()
 	e.buffers = append(e.buffers, valueBuffer{value: kv.Value})
 	e.text = appendNumber(e.text, fieldLease, int64(kv.Lease))
