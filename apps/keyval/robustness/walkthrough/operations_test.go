@@ -27,6 +27,7 @@ func TestOperations(t *testing.T) {
 	}
 	s.follow(production, section(t, production, "## Start the cluster"))
 	s.follow(operations, section(t, operations, "## Check the cluster"))
+	s.follow(operations, section(t, operations, "## Monitor the cluster"))
 
 	s.crash(last)
 	s.follow(operations, section(t, operations, "## Find the problem"))

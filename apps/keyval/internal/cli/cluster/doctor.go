@@ -30,8 +30,9 @@ can keep running. For a member's directory, the command finds that member's clus
 cannot check it.
 
 Findings are listed most severe first, each with a remedy. The exit code is 1 if something needs
-attention, and 0 if there are only notes or no findings. If authentication is enabled, the command
-requires the metrics permission.
+attention, and 0 if there are only notes or no findings. If authentication is enabled, some
+checks need the metrics permission. Without it they are reported as unknown, which does not change
+the exit code.
 `
 
 // doctorCommand is keyval doctor.
