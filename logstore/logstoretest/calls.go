@@ -234,6 +234,7 @@ func (d *driver) write(q request, a *reply) error {
 		main = 1
 	}
 	began := make(chan struct{})
+	begin := sync.OnceFunc(func() { close(began) })
 	tasks := []func() error{func() error {
 		<-began // or a few calls could all be over before the main one begins
 		// The pauses grow, so that a few calls cover a long deletion as well as a short one.
@@ -250,6 +251,7 @@ func (d *driver) write(q request, a *reply) error {
 	for i := range seen {
 		tasks = append(tasks, func() error {
 			const eager = 30 // rounds without a pause
+			<-began
 			for round := 0; round == 0 || waited(time.Duration(max(0, round-eager))*10*time.Microsecond); round++ {
 				var now reply
 				d.read(q.Read[i:], &now)
@@ -260,8 +262,14 @@ func (d *driver) write(q request, a *reply) error {
 	}
 	err := d.together(append(tasks, func() error {
 		defer close(done)
-		close(began)
+		defer begin()
 		for i, c := range q.Calls[:main] {
+			if c.Kind != stepTerm || i == main-1 { // or the reads would fill a cache before the call that matters
+				begin()
+			}
+			if c.Kind == stepReplace && len(seen) > 0 {
+				time.Sleep(20 * time.Microsecond) // for the readers to begin
+			}
 			if a.Results[i] = d.call(c); a.Results[i].Err != "" {
 				break
 			}

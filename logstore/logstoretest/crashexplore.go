@@ -141,7 +141,7 @@ func (e *explorer) acknowledged(r *run) {
 
 // errorsAt lists the ways in which each kind of call fails.
 var errorsAt = map[crashfs.Op][]fault{
-	crashfs.OpWrite:   {{errno: syscall.EIO}, {errno: syscall.EIO, short: true, lasting: true}, {errno: syscall.ENOSPC, short: true, lasting: true}, {short: true}},
+	crashfs.OpWrite:   {{errno: syscall.EIO}, {errno: syscall.EIO, short: true, lasting: true}, {errno: syscall.ENOSPC, short: true, lasting: true}, {short: true}, {errno: syscall.ENOSPC}},
 	crashfs.OpName:    {{errno: syscall.EIO}, {errno: syscall.ENOSPC}},
 	crashfs.OpSync:    {{errno: syscall.EIO}, {errno: syscall.ENOSPC}},
 	crashfs.OpSyncDir: {{errno: syscall.EIO}, {errno: syscall.ENOSPC}},
@@ -182,6 +182,8 @@ func (e *explorer) candidates() (all []trial) {
 	if s.kind == stepAppend && s.layout == uniform && s.count*s.size > maxBatchBytes/2 {
 		much = " of a large batch"
 	}
+	// On a full disk, a store may reclaim the space of a large deletion.
+	garbage := e.large && s.kind == stepAppend && slices.ContainsFunc(e.before.steps, func(s step) bool { return s.percent > 0 })
 	restart := func(kind stepKind) []step { return []step{{kind: kind}, {kind: stepOpen}} }
 
 	for _, signature := range slices.Sorted(maps.Keys(e.last)) {
@@ -208,8 +210,12 @@ func (e *explorer) candidates() (all []trial) {
 			if t.first = i == 0 || f.op == crashfs.OpSyncDir; t.first { // another deletion or vote may repair the store
 				more = []step{e.small(stepAppend), e.small(stepAppend)}
 			}
-			add(p.signature, fmt.Sprint("error", i), t, begin, more, cut(end), recovered())
-			t.first = false
+			signature := p.signature
+			if t.vital = garbage && f.op == crashfs.OpWrite && f.errno == syscall.ENOSPC; t.vital {
+				signature += " with garbage"
+			}
+			add(signature, fmt.Sprint("error", i), t, begin, more, cut(end), recovered())
+			t.first, t.vital = false, false
 			if i == 0 && p.at.op < crashfs.OpRead && s.kind != stepOpen { // a later write may make up for an ignored error
 				add(p.signature, "error and cut", t, begin, cut(loseAll))
 			}

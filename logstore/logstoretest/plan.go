@@ -24,6 +24,8 @@ func (m *model) plan(s step, monotonic bool) []call {
 	switch {
 	case s.kind == stepTerm:
 		p.newTerm()
+	case s.kind == stepVote && len(m.votes) > 1 && len(m.terms) == 1 && m.votes[len(m.votes)-1].Term == m.term:
+		return m.votes[len(m.votes)-1:] // the candidate asks again after a failure
 	case s.kind == stepVote:
 		for range max(1, s.times) {
 			p.vote()

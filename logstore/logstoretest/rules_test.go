@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,6 +93,53 @@ func TestRandomFailureIsShrunk(t *testing.T) {
 	got := fmt.Sprint(randomRules()[0].checkIn(l))
 	if n := strings.Count(got, stepPrefix); n == 0 || n > 8 || !strings.Contains(kit.FirstLine(got), "delete the newest entries") || !strings.Contains(got, CrashSeedEnv+"=1") {
 		t.Errorf("got %s\nwant the deletion to be blamed, up to eight steps, and the seed", got)
+	}
+}
+
+func TestWorkloadsCatch(t *testing.T) {
+	for name, test := range map[string]struct {
+		workload workload
+		wrong    wrong
+	}{
+		"a batch that is cut at 64 MiB": {largest, stores(func(s *session, logs []*raft.Log, _ uint64) error {
+			return s.StoreLogs(logs[:min(len(logs), 64<<20/(1+len(logs[0].Data)))])
+		})},
+		"a cache that is filled after a deletion": {races, twist(func(t *twisted) {
+			var cache sync.Map
+			t.deleteRange = func(low, high uint64) error {
+				defer cache.Clear()
+				return t.session.DeleteRange(low, high)
+			}
+			t.getLog = func(i uint64, l *raft.Log) error {
+				if known, ok := cache.Load(i); ok {
+					*l = *cloneEntry(known.(*raft.Log))
+					return nil
+				}
+				err := t.session.GetLog(i, l)
+				if yield(); err == nil {
+					cache.Store(i, cloneEntry(l))
+				}
+				return err
+			}
+		})},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if err := randomly(test.workload)(quickLab(t, test.wrong(newShelf()), 1)); err == nil {
+				t.Errorf("%s passes", name)
+			}
+		})
+	}
+}
+
+func TestFailedVoteIsRepeated(t *testing.T) {
+	m := newModel()
+	calls := m.plan(step{kind: stepVote}, false)
+	for i, r := range []result{{Made: true}, {Made: true, Err: "no space"}} {
+		m.begin(calls[i], 1)
+		m.end(calls[i], r)
+	}
+	if got := m.plan(step{kind: stepVote, seed: 1}, false); !slices.Equal(got, calls[1:]) {
+		t.Errorf("got %v, want %v", got, calls[1:])
 	}
 }
 

@@ -244,6 +244,11 @@ func (r *run) write(s step) error {
 			q.Read = append(q.Read, log[len(log)-1].index, log[rng.IntN(len(log))].index, r.next)
 		}
 	}
+	if last := q.Calls[len(q.Calls)-1]; last.Kind == stepReplace && r.sim == nil { // a deposed leader is still sending them
+		for _, doomed := range r.between(last.Low, min(last.High, last.Low+63)) {
+			q.Read = append(q.Read, doomed.index)
+		}
+	}
 	var a reply
 	err := r.sim.during(r, s, &during, func() (err error) {
 		a, err = r.ask(q)
@@ -369,28 +374,28 @@ func randomRules() []Rule {
 		{
 			Name: "random", Description: "random appends, deletions, votes and reads, concurrent as in Raft, agree with a model", Source: source,
 			Reason: "Raft appends, compacts and reads for each follower on different goroutines. One sync.RWMutex is enough. A deletion must be exact, even if it ends inside a segment or a page.",
-			check:  randomly(3, mixed(5)),
+			check:  randomly(mixed(5), mixed(5), mixed(5), races),
 		},
 		{
-			Name: "random-batches", Description: "random batches of up to 4,096 entries or 16 MiB, and entries of several MiB, agree with a model", Source: source, Large: true,
+			Name: "random-batches", Description: "random batches of up to 4,096 entries or 64 MiB, and entries of several MiB, agree with a model", Source: source, Large: true,
 			Reason: "A node that catches up reaches these sizes.",
-			check:  randomly(1, batches(maxBatchBytes)),
+			check:  randomly(batches(maxBatchBytes), largest),
 		},
 		{
 			Name: "random-volume", Description: "a log that repeatedly grows to tens of MiB and shrinks agrees with a model", Source: source, Large: true,
 			Reason: "Raft goes on writing while a store compacts its files.",
-			check:  randomly(1, wavesUpTo(72)),
+			check:  randomly(wavesUpTo(72)),
 		},
 	}
 }
 
-// randomly returns the check that takes some runs of a workload on the real disk.
-func randomly(runs uint64, w workload) func(*lab) error {
+// randomly returns the check that takes a run of each workload on the real disk.
+func randomly(workloads ...workload) func(*lab) error {
 	return func(l *lab) error {
-		for i := range runs {
+		for i, w := range workloads {
 			r, err := l.takeSteps(func(r *run) error {
 				files := filler{dir: r.dir}
-				for s := range w(newGenerator(l.seed+i<<32, files.sawNewFile)) {
+				for s := range w(newGenerator(l.seed+uint64(i)<<32, files.sawNewFile)) {
 					if err := r.step(s); err != nil {
 						return err
 					}

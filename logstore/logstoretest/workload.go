@@ -175,6 +175,22 @@ func batches(most int) workload {
 	}
 }
 
+// largest appends the batch that Raft's defaults allow with entries of 1 MiB.
+func largest(g generator) iter.Seq[step] {
+	return slices.Values([]step{g.draw(stepAppend), {kind: stepAppend, seed: g.Uint64(), count: 64, size: largeEntry + 1, layout: uniform}})
+}
+
+// races replaces entries again and again, because a read disturbs a deletion only if they overlap just so.
+func races(g generator) iter.Seq[step] {
+	var steps []step
+	for range 100 {
+		size := pick(g.Rand, 200, 8<<10, 256<<10)
+		batch := step{kind: stepAppend, seed: g.Uint64(), count: 1 + g.IntN(min(64, 1<<20/size)), size: size, layout: uniform}
+		steps = append(steps, batch, step{kind: stepReplace, seed: g.Uint64()})
+	}
+	return slices.Values(steps)
+}
+
 // waves lets the log grow to each size in turn, in MiB, and then takes most of it away. That
 // leads a store through its files and compactions.
 func waves(sizes ...int) workload {

@@ -256,6 +256,10 @@ func (p *plan) everySize(most, crowd int) *plan {
 	}
 	for _, s := range again { // a later term has other data of the same size at the same indexes
 		p.add(s)
+		if beat := p.sameWay(s, p.draw(opHeartbeat, 1)); s.op <= opSnapshot {
+			p.add(beat)
+			beat.term = s.term // as a leader's heartbeats and entries have
+		}
 		p.add(new(*s))
 	}
 	return p

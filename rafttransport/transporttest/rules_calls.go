@@ -60,7 +60,8 @@ func errorArrives(l *lab) error {
 }
 
 func echoTerm(rpc raft.RPC) {
-	rpc.Respond(&raft.RequestVoteResponse{Term: rpc.Command.(*raft.RequestVoteRequest).Term}, nil)
+	term, _ := identify(rpc.Command)
+	rpc.Respond(&raft.RequestVoteResponse{Term: term}, nil)
 }
 
 // wantEcho asks for a vote in term and wants that term back.

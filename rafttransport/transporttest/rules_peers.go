@@ -78,17 +78,13 @@ func newOwner(l *lab) error {
 		if err := errors.Join(wantEcho(a, b, uint64(i)), b.stop()); err != nil {
 			return err
 		}
-		config := b.config
-		old := b.id
+		config, old := b.config, b.id
 		config.ID = id
 		if b, err = l.start(config, echoTerm); err != nil {
 			return err
 		}
-		if err := l.reaches(a, b); err != nil {
-			return err
-		}
-		if err := ask(a.Transport, old, b.LocalAddr(), &raft.RequestVoteRequest{}, new(raft.RequestVoteResponse), nil); err == nil {
-			return fmt.Errorf("node %s answered for node %s, the previous owner of its address", b.id, old)
+		if err := errors.Join(wantUnreachable(a, b, old), l.reaches(a, b), wantUnreachable(a, b, old)); err != nil {
+			return fmt.Errorf("after %s took over the address of %s: %w", b.id, old, err)
 		}
 	}
 	return nil

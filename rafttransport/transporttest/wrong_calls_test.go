@@ -75,14 +75,14 @@ var wrongCalls = map[string]wrong{
 		}
 	}),
 	"new-owner": twist(func(t *twisted) { // checks the id only once for each address
-		var checked notes[[2]string, bool]
-		t.send = func(c call) error {
-			peer := [2]string{string(c.id), string(c.addr)}
-			if checked.get(peer) {
+		var owner notes[raft.ServerAddress, raft.ServerID]
+		t.send = func(c call) (err error) {
+			if id := c.id; owner.get(c.addr) == id {
 				c.id = ""
+				err = c.send()
+			} else if err = c.send(); err == nil {
+				owner.set(c.addr, id)
 			}
-			err := c.send()
-			checked.set(peer, checked.get(peer) || err == nil)
 			return err
 		}
 	}),

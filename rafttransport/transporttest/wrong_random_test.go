@@ -168,6 +168,7 @@ func TestGeneratedRules(t *testing.T) {
 		"clears the request":   {everyday, afterEntries(func(r *raft.AppendEntriesRequest) { r.Entries = nil }), "was changed"},
 		"latest future":        {everyday, sharesFuture, "pipelined"},
 		"pipeline drops field": {everyday, pipes(func(q *queue) error { q.change = func(f *queued) { f.sent.Leader = nil }; return nil }), "first in Leader"}, //nolint:staticcheck // still sent
+		"skipped heartbeat":    {everyday, skipsHeartbeats, "the response is invented"},
 		"never reconnects":     {everyday, wrongPeers["restart"], "is down"},
 		"old address":          {everyday, wrongPeers["moved"], "times in"},
 		"closed pipeline":      {everyday, reusesPipeline(false), "did not get its own response"},
@@ -194,6 +195,19 @@ func TestGeneratedRules(t *testing.T) {
 		})
 	}
 }
+
+// skipsHeartbeats answers a heartbeat itself if it has sent entries in that term.
+var skipsHeartbeats = twist(func(t *twisted) {
+	var sent notes[uint64, bool]
+	t.send = func(c call) error {
+		if req, ok := c.req.(*raft.AppendEntriesRequest); ok && len(req.Entries) > 0 {
+			sent.set(req.Term, true)
+		} else if ok && req.PrevLogEntry == 0 && sent.get(req.Term) {
+			return nil
+		}
+		return c.send()
+	}
+})
 
 // refusesAbove fails the requests with more data than most, or if that is negative, the 100th.
 func refusesAbove(most int) wrong {
