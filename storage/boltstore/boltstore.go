@@ -37,6 +37,7 @@ type Store struct {
 	lock *dirlock.Lock
 	db   *raftboltdb.BoltStore
 
+	writer   boltfile.Writer
 	deleting sync.Mutex // held across the steps of a deletion
 
 	dir     string
@@ -87,7 +88,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 		return err
 	}
 	defer s.gate.Leave()
-	return s.db.StoreLogs(logs)
+	return s.writer.Do(func() error { return s.db.StoreLogs(logs) })
 }
 
 // deleteStep is how many entries one transaction deletes from the head of the log. Appends wait for
@@ -114,12 +115,12 @@ func (s *Store) DeleteRange(low, high uint64) error {
 		}
 		isHead := low <= first && first <= high && high < last
 		if !isHead || high-first < deleteStep {
-			return s.db.DeleteRange(low, high)
+			return s.writer.Do(func() error { return s.db.DeleteRange(low, high) })
 		}
-		if err := s.db.DeleteRange(first, first+deleteStep-1); err != nil {
+		if err := s.writer.Do(func() error { return s.db.DeleteRange(first, first+deleteStep-1) }); err != nil {
 			return err
 		}
-		runtime.Gosched() // or this goroutine would get bbolt's lock again before a waiting append
+		runtime.Gosched() // or this goroutine would get the writer's lock again before a waiting append
 	}
 }
 
@@ -129,7 +130,7 @@ func (s *Store) Set(key, value []byte) error {
 		return err
 	}
 	defer s.gate.Leave()
-	return s.db.Set(key, value)
+	return s.writer.Do(func() error { return s.db.Set(key, value) })
 }
 
 // Get returns the value of key. An empty value is returned as a non-nil slice.
@@ -151,7 +152,7 @@ func (s *Store) SetUint64(key []byte, value uint64) error {
 		return err
 	}
 	defer s.gate.Leave()
-	return s.db.SetUint64(key, value)
+	return s.writer.Do(func() error { return s.db.SetUint64(key, value) })
 }
 
 // GetUint64 returns a number.

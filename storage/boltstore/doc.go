@@ -19,7 +19,8 @@
 // nofreelistsync alone gives 0.89, the map alone 0.92. Run BenchmarkAppend in package
 // storage on your own disk.
 //
-// Every write is synced before it returns; no setting changes that.
+// Every write is synced before it returns; no setting changes that. After a failed
+// write, all writes fail until the store is reopened.
 //
 // This package adds to raft-boltdb as follows. A new store is created under a temporary
 // name and then renamed, and the directory is synced, so a power failure on first start

@@ -130,3 +130,17 @@ func TestScrubRewritesZeros(t *testing.T) {
 		t.Errorf("the second Scrub wrote %d bytes, want at least %d", disk.written, want)
 	}
 }
+
+func TestMetadataTakesNoWriteAfterFailure(t *testing.T) {
+	m := &metaStore{vfs: walfs.New()}
+	if _, err := m.Load(t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close() //nolint:errcheck // it has failed
+	failure := m.writer.Do(func() error { return errors.New("the sync failed") })
+	for _, err := range []error{m.CommitState(types.PersistentState{}), m.SetStable([]byte("key"), nil)} {
+		if !errors.Is(err, failure) {
+			t.Errorf("got %v, want %v", err, failure)
+		}
+	}
+}

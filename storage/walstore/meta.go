@@ -28,6 +28,7 @@ type metaStore struct {
 	readOnly bool
 	vfs      types.VFS // holds the segment files
 	db       *bbolt.DB
+	writer   boltfile.Writer
 
 	seal   bool                // Load seals the newest segment
 	sealed []types.SegmentInfo // the sealed segments after that
@@ -125,8 +126,12 @@ func (m *metaStore) CommitState(state types.PersistentState) error {
 	if err != nil {
 		return err
 	}
-	return m.db.Update(func(tx *bbolt.Tx) error {
-		return tx.Bucket(metaBucket).Put(stateKey, raw)
+	return m.put(metaBucket, stateKey, raw)
+}
+
+func (m *metaStore) put(bucket, key, value []byte) error {
+	return m.writer.Do(func() error {
+		return m.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(bucket).Put(key, value) })
 	})
 }
 
@@ -142,11 +147,7 @@ func (m *metaStore) GetStable(key []byte) (value []byte, err error) {
 }
 
 // SetStable stores the value, durably.
-func (m *metaStore) SetStable(key, value []byte) error {
-	return m.db.Update(func(tx *bbolt.Tx) error {
-		return tx.Bucket(stableBucket).Put(key, value)
-	})
-}
+func (m *metaStore) SetStable(key, value []byte) error { return m.put(stableBucket, key, value) }
 
 // Close closes the file, if it was opened.
 func (m *metaStore) Close() error {

@@ -1,6 +1,6 @@
-// Package boltfile keeps a damaged bbolt file from crashing the process. bbolt has no
-// checksums and trusts its pages. When it opens a file for writing, it scans all pages to
-// find the free ones, on a goroutine whose panics cannot be recovered.
+// Package boltfile keeps a damaged bbolt file from crashing the process, and a failed write
+// from damaging the file. bbolt has no checksums and trusts its pages. When it opens a file for
+// writing, it scans all pages to find the free ones, on a goroutine whose panics cannot be recovered.
 //
 // So a store calls [Check] first and opens the file with NoFreelistSync, because a
 // damaged freelist on disk would make bbolt overwrite live pages.
