@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/memstore"
 )
 
@@ -247,5 +248,29 @@ func TestAppendsDuringHeadTruncation(t *testing.T) {
 		if err := <-deleted; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+// slowHead is a store that is slow to delete its first entry.
+type slowHead struct{ logstore.Store }
+
+func (s slowHead) DeleteRange(low, high uint64) error {
+	if low == 1 {
+		time.Sleep(time.Second)
+	}
+	return s.Store.DeleteRange(low, high)
+}
+
+// Truncations of the head and of the tail may meet, and so empty the log.
+func TestBothEndsAreTruncatedAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		inner, disk := slowHead{memstore.New()}, newFakeDisk()
+		s := mustOpen(t, inner, disk, On)
+		must(t, s.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}))
+		head := make(chan error)
+		go func() { head <- s.DeleteRange(1, 1) }()
+		synctest.Wait()
+		must(t, s.DeleteRange(2, 2), <-head, s.Close())
+		must(t, mustOpen(t, inner, disk, On).Close())
 	})
 }

@@ -28,7 +28,7 @@ type checkedLog struct {
 	// reader loads it before the entry.
 	sums atomic.Pointer[spans]
 
-	deleting  diskMutex      // held while a deletion changes the mark; acquired before mu
+	deleting  diskMutex      // held during a deletion, so that the next sees what is left; acquired before mu
 	mu        diskMutex      // serializes writes to the tail of the log
 	last      uint64         // last index; maintained only with a mark
 	highWater *highWaterMark // nil if the guard is off or the store is read-only
@@ -184,6 +184,8 @@ func (l *checkedLog) DeleteRange(low, high uint64) error {
 	if l.highWater == nil || low > high {
 		return l.Store.DeleteRange(low, high)
 	}
+	l.deleting.Lock()
+	defer l.deleting.Unlock()
 	if done, err := l.prepareDelete(low, high); done || err != nil {
 		return err
 	}
@@ -193,8 +195,6 @@ func (l *checkedLog) DeleteRange(low, high uint64) error {
 // prepareDelete prepares the mark for removing the entries from low to high. If they are the tail of
 // the log, it also removes them.
 func (l *checkedLog) prepareDelete(low, high uint64) (done bool, err error) {
-	l.deleting.Lock()
-	defer l.deleting.Unlock()
 	l.mu.Lock()
 	unlock := sync.OnceFunc(l.mu.Unlock)
 	defer unlock()
