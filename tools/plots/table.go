@@ -33,6 +33,8 @@ var (
 
 func degraded(name string) selection { return selection{"Degraded", "case=" + name} }
 
+func costs(what string) selection { return selection{"Costs", "what=" + what} }
+
 func millions(what string) selection { return selection{"Millions", "what=" + what} }
 
 func failover(fault string, nodes, gigabytes int) selection {
@@ -100,7 +102,21 @@ var tables = []table{
 		{"CPU per creation, µs", selection{what: "Pods"}, "CPU-µs/create"},
 		{"CPU per update, µs", selection{what: "Pods"}, "CPU-µs/update"},
 		{"peak memory, MB", selection{what: "Pods"}, "peak-MB"},
+		{"the same without mapped files, MB", selection{what: "Pods"}, "unmapped-MB"},
 		{"restart, s", selection{what: "Pods"}, "restart-s"},
+	}},
+	{from: "costs.txt", columns: []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval"}}, rows: []row{
+		{"three versions of 35,000 small texts, MB", costs("texts"), "data-MB"},
+		{"peak memory of the node, MB", costs("texts"), "peak-MB"},
+		{"the same without mapped files, MB", costs("texts"), "unmapped-MB"},
+		{"40 transactions with 1 MiB of random bytes: CPU of the node, ms", costs("txn-random"), "CPU-ms"},
+		{"the same with text", costs("txn-text"), "CPU-ms"},
+		{"watching 200,000 events: CPU of the Go client, ms", costs("watch"), "CPU-ms"},
+		{"listing 200,000 keys: CPU of the Go client, ms", costs("list"), "CPU-ms"},
+		{"reading one key: CPU of the command, ms", costs("get"), "CPU-ms"},
+	}, optional: []row{
+		{"`keyval history` of 400,000 changes: CPU of the command, ms", costs("history"), "CPU-ms"},
+		{"CPU of the node meanwhile, ms", costs("history-node"), "CPU-ms"},
 	}},
 	{from: "millions.txt", columns: []column{{"keyval", "peer=keyval"}}, rows: []row{
 		{"peak memory while {keys} keys are written, GB", millions("peak-memory-while-filled-GB"), "value"},
