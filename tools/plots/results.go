@@ -49,6 +49,7 @@ func read(name string) (*results, error) {
 		case *benchfmt.Result:
 			f.all = append(f.all, newResult(r))
 			benchmark, _, _ := strings.Cut(r.Name.String(), "/round=")
+			benchmark += " " + r.Values[0].Unit // a round may have a line for each unit
 			runs[benchmark]++
 			f.rounds = max(f.rounds, runs[benchmark])
 		case *benchfmt.SyntaxError:
