@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -131,6 +132,9 @@ func largestEntry(l *lab) error {
 			if time.Since(began) > l.patience/2 {
 				break
 			}
+		}
+		if refusal != nil && contains(refusal, os.ErrDeadlineExceeded.Error()) { // not all transports wrap errors
+			return uncheckedError("a large entry timed out, which says nothing about its size: use a machine that is less busy")
 		}
 		if refusal != nil {
 			return fmt.Errorf("the limit for an entry in %s is between %d and %d MiB: %w", s.how, accepted, refused, refusal)

@@ -155,6 +155,7 @@ func TestTriesEveryAddress(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.set(0, "192.0.2.8", "192.0.2.9", "2001:db8::1")
 		w.want(t, "[2001:db8::1]:1", stagger)
+		synctest.Wait() // for the lookup that began with the last attempt
 		w.set(0, "192.0.2.9")
 		w.want(t, "deadline exceeded", 5*time.Second)
 	})
