@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"io"
 	"maps"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"reflect"
@@ -213,5 +214,12 @@ func TestAddressWithoutTCPIsUnchecked(t *testing.T) {
 		if err := r.within(patience, new(ports).next, new(memtransport.Network).Open); !isUnchecked(err) {
 			t.Errorf("%s: got %v, want it not checked", r.Name, err)
 		}
+	}
+}
+
+func TestTimeoutIsNoSizeLimit(t *testing.T) {
+	slow := sends(func(*twisted, call) error { return os.ErrDeadlineExceeded })
+	if err := (Rule{check: largestEntry}).within(patience, names(), slow(new(memtransport.Network))); !isUnchecked(err) {
+		t.Errorf("got %v, want it not checked", err)
 	}
 }
