@@ -180,7 +180,7 @@ func TestGeneratedRules(t *testing.T) {
 		"late write":           {timeouts, writesLate, "the response of a failed call"},
 		"no timeout":           {timeouts, misconfigured(func(c *rafttransport.Config) { c.Arg = "timeout=1h" }), "must fail within a minute"},
 		"hangs":                {timeouts, wrongBasics["deadline"], "is still blocked"},
-		"needless failure":     {strict, refusesAbove(-1), "although all nodes were healthy"},
+		"needless failure":     {strict, failsOnce, "although all nodes were healthy"},
 		"disorder":             {strict, wrongBasics["pipeline-order"], "after a later one"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -209,9 +209,20 @@ var skipsHeartbeats = twist(func(t *twisted) {
 	}
 })
 
-// refusesAbove fails the requests with more data than most, or if that is negative, the 100th.
-func refusesAbove(most int) wrong {
+// failsOnce fails its 100th call. It has no pipelines, whose timeout for a slow reader would excuse that.
+var failsOnce = twist(func(t *twisted) {
 	var calls atomic.Int64
+	t.pipeline = func(*queue) error { return raft.ErrPipelineReplicationNotSupported }
+	t.send = func(c call) error {
+		if calls.Add(1) == 100 {
+			return errWrong
+		}
+		return c.send()
+	}
+})
+
+// refusesAbove fails the requests with more data than most.
+func refusesAbove(most int) wrong {
 	return sends(func(_ *twisted, c call) error {
 		size := 0
 		if req, ok := c.req.(*raft.AppendEntriesRequest); ok {
@@ -219,7 +230,7 @@ func refusesAbove(most int) wrong {
 				size += len(l.Data)
 			}
 		}
-		if most >= 0 && size > most || most < 0 && calls.Add(1) == 100 {
+		if size > most {
 			return errors.New("the message is too large")
 		}
 		return c.send()
