@@ -99,10 +99,18 @@ func newThinCluster(net *network, with func(*Config)) thinCluster {
 func (c thinCluster) miss(rate int64) {
 	c.down.Store(true)
 	time.Sleep(2 * time.Second)
+	next := c.leader.raft.LastIndex() + 1
 	for range 32 {
 		c.put(c.leader, rand.Text(), randomValue(32<<10))
 	}
 	time.Sleep(5 * time.Second)
+	c.await("the leader to truncate its log", func() bool {
+		if first, err := c.leader.cfg.Store.FirstIndex(); err == nil && first > next {
+			return true
+		}
+		c.put(c.leader, "k", "") // only a further snapshot truncates it
+		return false
+	})
 	c.rate.Store(rate)
 	c.down.Store(false)
 }
