@@ -11,6 +11,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/types"
+	"go.etcd.io/bbolt"
 
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -142,5 +143,26 @@ func TestMetadataTakesNoWriteAfterFailure(t *testing.T) {
 		if !errors.Is(err, failure) {
 			t.Errorf("got %v, want %v", err, failure)
 		}
+	}
+}
+
+// The last commit may be only in the page cache. It must reach the disk before another takes free pages.
+func TestEmptyTransactionComesBeforeSealing(t *testing.T) {
+	dir := t.TempDir()
+	reopened(t, dir, func(s logstore.Store) error { return s.StoreLog(smallEntry(1)) })
+	load := func(m *metaStore) (transaction int, err error) {
+		defer m.Close() //nolint:errcheck // it may have failed
+		_, err = m.Load(dir)
+		_ = m.db.View(func(tx *bbolt.Tx) error { transaction = tx.ID(); return nil })
+		return transaction, err
+	}
+	before, err := load(&metaStore{vfs: walfs.New(), readOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &metaStore{vfs: walfs.New(), seal: true}
+	refusal := m.writer.Do(func() error { return errors.New("no commit of the list") })
+	if after, err := load(m); !errors.Is(err, refusal) || after != before+1 {
+		t.Errorf("got %d transactions and error %v, want 1 and %v", after-before, err, refusal)
 	}
 }

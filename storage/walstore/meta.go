@@ -81,12 +81,12 @@ func (m *metaStore) Load(dir string) (types.PersistentState, error) {
 	if err != nil {
 		return settled, err
 	}
-	if len(settled.Segments) != len(state.Segments) {
-		return settled, m.CommitState(settled)
-	}
 	// If the last commit failed to sync, the list came from the page cache, and no later sync writes it.
-	// An empty transaction does, and needs no new page.
-	return settled, db.Update(func(*bbolt.Tx) error { return nil })
+	// An empty transaction does. It needs no new page, whereas another could overwrite the list on disk.
+	if err := db.Update(func(*bbolt.Tx) error { return nil }); err != nil || len(settled.Segments) == len(state.Segments) {
+		return settled, err
+	}
+	return settled, m.CommitState(settled)
 }
 
 func openBolt(path string, readOnly bool) (*bbolt.DB, error) {
