@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,6 +104,22 @@ func TestWorkloadsCatch(t *testing.T) {
 	}{
 		"a batch that is cut at 64 MiB": {largest, stores(func(s *session, logs []*raft.Log, _ uint64) error {
 			return s.StoreLogs(logs[:min(len(logs), 64<<20/(1+len(logs[0].Data)))])
+		})},
+		"a compaction that cuts the entries that it keeps at 1 MiB": {waves(14), twist(func(t *twisted) {
+			var kept atomic.Uint64
+			t.deleteRange = func(low, high uint64) error {
+				if last, _ := t.session.LastIndex(); high < last {
+					kept.Store(last)
+				}
+				return t.session.DeleteRange(low, high)
+			}
+			t.getLog = func(i uint64, l *raft.Log) error {
+				err := t.session.GetLog(i, l)
+				if err == nil && i <= kept.Load() {
+					l.Data = l.Data[:min(len(l.Data), 1<<20)]
+				}
+				return err
+			}
 		})},
 		"a cache that is filled after a deletion": {races, twist(func(t *twisted) {
 			var cache sync.Map

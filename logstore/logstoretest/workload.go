@@ -201,7 +201,7 @@ func waves(sizes ...int) workload {
 			ok := emit(yield, g.draw(stepOpen), votes, singles)
 			for i, size := range sizes {
 				g.steady = i == 0
-				ok = ok && g.grow(yield, size<<20) && emit(yield, g.ebb(i)...)
+				ok = ok && g.grow(yield, size<<20) && emit(yield, g.ebb(i, size<<20)...)
 			}
 		}
 	}
@@ -234,9 +234,9 @@ func (g generator) grow(yield func(step) bool, bytes int) bool {
 	return true
 }
 
-// ebb returns the deletions that end the nth wave. They leave some MiB, a few entries or none,
-// in turn, with and without concurrent writes.
-func (g generator) ebb(nth int) []step {
+// ebb returns the deletions that end the nth wave, of that many bytes. They leave some MiB, a few
+// entries or none, in turn, with and without concurrent writes. At times, those entries are of all sizes.
+func (g generator) ebb(nth, bytes int) []step {
 	compact := func(percent, keep int, beside bool) step {
 		return step{kind: stepCompact, seed: g.Uint64(), percent: percent, count: keep, beside: beside}
 	}
@@ -249,10 +249,16 @@ func (g generator) ebb(nth int) []step {
 		compact(80, 0, true), compact(0, 0, false), compact(75, 0, false), compact(0, g.IntN(9), true),
 		g.draw(stepSnapshot), during(stepVote), during(stepAppend),
 	}[nth%7]
+	last := []step{g.draw(stepAppend), g.draw(stepVote)}
+	if nth%3 == 0 {
+		for _, part := range shuffled(g.Rand, 12, 100) {
+			last = append(last, step{kind: stepAppend, seed: g.Uint64(), count: 1, size: min(bytes/part, 5<<20), layout: uniform}, g.draw(stepAppend))
+		}
+	}
 	return slices.Concat(
 		g.reopened(2),
 		g.reopened(3, step{kind: stepReplace, seed: g.Uint64(), percent: 25 + g.IntN(10)}),
-		g.reopened(4, g.draw(stepAppend), g.draw(stepVote)),
+		g.reopened(4, last...),
 		g.reopened(2, most),
 		g.reopened(2, g.draw(stepAppend), g.draw(stepRead)))
 }
