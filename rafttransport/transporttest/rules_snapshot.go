@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing/iotest"
 
 	"github.com/hashicorp/raft"
@@ -16,7 +17,7 @@ import (
 func snapshotRules() []Rule {
 	return []Rule{
 		{Name: "snapshot-size", Description: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Reason: "Raft reads until io.EOF, and refuses a snapshot of another size.", Source: promised, check: snapshotSize},
-		{Name: "snapshot-streamed", Description: "snapshots are streamed, because they may be larger than memory", Reason: "A node would run out of memory whenever a follower falls behind.", Source: "transport.go:Transport", check: snapshotStreamed},
+		{Name: "snapshot-streamed", Description: "a snapshot is streamed, so that the receiver reads it while it is being sent", Reason: "A further copy of a snapshot may fit neither in memory nor on the disk.", Source: "transport.go:Transport", check: snapshotStreamed},
 		{Name: "snapshot-closed", Description: "Close unblocks the receiver of a stalled snapshot", Reason: "Raft's main loop reads the snapshot, and a node must shut down promptly.", Source: promised, check: snapshotClosed},
 		{Name: "snapshot-fails", Description: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Reason: "The text tells the operator that the leader's disk has failed.", Source: promised, waits: true, check: snapshotFails},
 	}
@@ -101,14 +102,14 @@ func snapshotSize(l *lab) error {
 // has read from the first.
 func snapshotStreamed(l *lab) error {
 	const half = 2 << 20 // more than is buffered on the way
-	arrived := newSignal()
+	var arrived, heldBack atomic.Bool
 	a, b, err := l.pair(func(rpc raft.RPC) {
 		var first [1]byte
 		if _, err := io.ReadFull(rpc.Reader, first[:]); err != nil {
 			rpc.Respond(&raft.InstallSnapshotResponse{}, err)
 			return
 		}
-		arrived.give()
+		arrived.Store(true)
 		rpc.Reader = io.MultiReader(bytes.NewReader(first[:]), rpc.Reader)
 		takeSnapshot(rpc)
 	})
@@ -117,10 +118,15 @@ func snapshotStreamed(l *lab) error {
 	}
 	all := &tape{end: 2 * half}
 	waiting := readerFunc(func([]byte) (int, error) {
-		l.await(arrived)
+		l.poll(arrived.Load)
+		heldBack.Store(!arrived.Load())
 		return 0, io.EOF
 	})
-	return a.install(b, 2*half, io.MultiReader(io.LimitReader(all, half), waiting, all))
+	err = a.install(b, 2*half, io.MultiReader(io.LimitReader(all, half), waiting, all))
+	if heldBack.Load() {
+		return errors.New("the sender has read 2 MiB of a snapshot, and the receiver has got none of it: pass the data on as it arrives")
+	}
+	return err
 }
 
 type readerFunc func([]byte) (int, error)

@@ -130,6 +130,15 @@ func TestEachRuleAboutLinksCatchesRaftsTransport(t *testing.T) {
 	}
 }
 
+func TestBufferedSnapshotIsNoHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := firstBroken(snapshotRules(), wrongStreams["snapshot-streamed"](new(memtransport.Network)))
+		if err == nil || !contains(err, "the receiver has got none of it") {
+			t.Errorf("got %v, want an error that names the cause", err)
+		}
+	})
+}
+
 func TestCorrectTransportPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if got, err := firstBroken(fixedRules(), new(memtransport.Network).Open); got != "none" {
