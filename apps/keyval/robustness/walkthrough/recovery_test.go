@@ -18,6 +18,7 @@ func (s *session) buildProduction() {
 	s.await(address(1), `test $(keyval status -all -o json | grep -o '"to":' | wc -l) -ge 3`)
 	s.follow(production, after)
 	s.follow(backups, section(s.t, backups, nightly))
+	s.follow(operations, section(s.t, operations, "## Monitor the cluster"))
 }
 
 // One cluster is built as in the production page, and goes through each runbook. The test plays the
