@@ -39,7 +39,7 @@ CASES ?= 5000
 corruption: ## damage a node's files, and check that it detects the damage: CASES=5000 or all
 	$(WITH_FIGURES) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./apps/keyval/robustness/corruption
 
-# Takes half an hour of processor time.
+# Takes 40 minutes of processor time.
 scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
 	cd apps/keyval/robustness/external/stores && $(GO) run . -dir "$$CLONE/bin/scorecard/stores"
 	cd apps/keyval/robustness/external/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
