@@ -141,6 +141,9 @@ func checkNoChecksums(s logstore.Store) error {
 func TestCrashInConversion(t *testing.T) {
 	fewerCuts(t)
 	for i, tc := range durable[:2] { // one store that allows gaps, and one that does not
+		if tc.name != "wal" && os.Getenv(matrixEnv) != "full" {
+			continue
+		}
 		t.Run(tc.name, func(t *testing.T) {
 			logstoretest.Crash(t, converted(tc.open, []guard.Mode{guard.Off, guard.On}[i]), logstoretest.AtomicVote)
 		})

@@ -21,7 +21,7 @@ certify: ## test the log stores under power cuts and corruption, and run all tes
 		{ echo 'NOT CHECKED: the simulated disk does not work here; it needs Linux, /dev/fuse, and root or fusermount' >&2; exit 1; }
 	cd storage && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 2h -v -run '^TestCrash' \
 		-skip '^TestCrashInConversion$$' .
-	cd storage && $(WITH_FIGURES) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrashInConversion$$' .
+	cd storage && $(WITH_FIGURES) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrashInConversion$$' .
 	cd storage && KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -run '^TestRules' .
 	cd storage/sqlitestore && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) $(GO) test -tags long -count=1 -timeout 1h -v -run '^TestCrash' .
 	cd apps/keyval-sqlite && $(WITH_FIGURES) KEYVAL_CRASH_CUTS=$(CUTS) KEYVAL_TEST_MATRIX=full $(GO) test -tags long -count=1 -timeout 1h -v .
