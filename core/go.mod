@@ -4,9 +4,9 @@ go 1.26.0
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/transport v0.0.0-20270105201040-f0f5288e1638
+	github.com/forkbikash/keyval/client v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/transport v0.0.0-20270105211330-8d6d81478065
 	github.com/go-json-experiment/json v1.27.2
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3

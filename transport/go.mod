@@ -18,7 +18,7 @@ require (
 require (
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105201040-f0f5288e1638
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105211330-8d6d81478065
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect
 	github.com/hashicorp/go-metrics v0.5.4 // indirect
 	github.com/hashicorp/golang-lru v0.5.4 // indirect

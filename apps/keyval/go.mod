@@ -5,12 +5,12 @@ go 1.26.0
 require (
 	filippo.io/age v1.3.2
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/core v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/logstore v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/storage v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/transport v0.0.0-20270105201040-f0f5288e1638
+	github.com/forkbikash/keyval/client v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/core v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/logstore v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/storage v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/transport v0.0.0-20270105211330-8d6d81478065
 	github.com/go-json-experiment/json v1.27.2
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2

@@ -3,10 +3,10 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/client v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/core v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105201040-f0f5288e1638
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/client v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/core v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105211330-8d6d81478065
 	go.etcd.io/etcd/api/v3 v3.7.4
 	go.etcd.io/etcd/client/v3 v3.7.4
 	go.uber.org/zap v1.28.0

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.26.0
 
 require (
-	github.com/forkbikash/keyval/storage v0.0.0-20270105201040-f0f5288e1638
-	github.com/forkbikash/keyval/transport v0.0.0-20270105201040-f0f5288e1638
+	github.com/forkbikash/keyval/storage v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/transport v0.0.0-20270105211330-8d6d81478065
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
@@ -26,7 +26,7 @@ require (
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/boltdb/bolt v1.3.1 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270105201040-f0f5288e1638
+	github.com/forkbikash/keyval/logstore v0.0.0-20270105211330-8d6d81478065
 	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect
 	github.com/hashicorp/go-metrics v0.5.4 // indirect
