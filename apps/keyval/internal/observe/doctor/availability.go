@@ -281,6 +281,29 @@ func (x *Examination) judgeReach(r *Report, p port) {
 	}
 }
 
+// blameTransports replaces the remedy for broken Raft links if the members use different
+// transports, which looks like a firewall between them.
+func (x *Examination) blameTransports(r *Report) {
+	var uses []string
+	protocols := map[string]bool{}
+	for _, m := range x.Members {
+		if m.Status == nil {
+			continue
+		}
+		name := m.Status.Transport
+		uses = append(uses, m.ID+" uses "+name)
+		if name == "tls" { // tcp has this name once it requires certificates
+			name = "tcp"
+		}
+		protocols[name] = true
+	}
+	for i, f := range r.Findings {
+		if len(protocols) > 1 && (f.Code == raftPort.code || f.Code == "unheard") {
+			r.Findings[i].Remedy = "start all nodes with the same -transport: " + list(uses)
+		}
+	}
+}
+
 // heardDespite reports whether m answers the leader's heartbeats, although the leader's probe is
 // among the failed ones.
 func (x *Examination) heardDespite(m *Member, failed []link) bool {

@@ -52,6 +52,7 @@ func (x *Examination) Diagnose(r *Report) {
 	x.judgeAnnouncements(r)
 	x.judgeReach(r, httpPort)
 	x.judgeReach(r, raftPort)
+	x.blameTransports(r)
 	x.judgeFailures(r)
 	x.judgeClocks(r)
 	x.judgeHistoryTime(r)

@@ -333,6 +333,27 @@ func TestProbeOfSlowDisk(t *testing.T) {
 	}
 }
 
+func TestDifferentTransports(t *testing.T) {
+	const blamed = "start all nodes with the same -transport: node0 uses tcp and node2 uses grpc"
+	for _, c := range []struct{ transport, unheard, unreachable string }{
+		{"grpc", blamed, blamed},
+		{"tcp", "allow Raft traffic", "firewalls"},
+		{"tls", "allow Raft traffic", "firewalls"},
+	} {
+		x, r, long := healthy(3), NewReport(), int64(300_000)
+		x.Members[0].Status.Transport, x.Members[2].Status.Transport = "tcp", c.transport
+		x.Members[0].Diagnostics.Peers = []api.PeerReach{{ID: "node2", RaftError: "EOF", HTTPError: "EOF"}}
+		x.Members[1].Status = nil
+		x.Members[2].LastContactMS = &long
+		x.Diagnose(r)
+		for code, want := range map[string]string{"unheard": c.unheard, "raft-unreachable": c.unreachable, "http-unreachable": "firewalls"} {
+			if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Code == code && strings.Contains(f.Remedy, want) }) {
+				t.Errorf("%s: got %+v, want %s with a remedy about %q", c.transport, r.Findings, code, want)
+			}
+		}
+	}
+}
+
 // Each fault is found, and nothing else is reported.
 func TestFaults(t *testing.T) {
 	for _, f := range faults() {
