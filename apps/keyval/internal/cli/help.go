@@ -31,6 +31,10 @@ localhost:11000. Flags take one dash or two, and go before or after the command 
 arguments; -- ends them. A TIME is in seconds unless it has a unit, as in 500ms or 90d.
 `
 
+const helpManual = `
+The manual is in the folder docs at https://github.com/forkbikash/keyval.
+`
+
 // shortHelp is for keyval without arguments.
 const shortHelp = `keyval is a key-value store that is replicated across machines with Raft.
 
@@ -58,7 +62,7 @@ func overview(sections []section) cmdline.Help {
 		}
 		h = append(h, cmdline.Section(s.name, cmdline.List(cmdline.CommandColumn, items...))...)
 	}
-	return slices.Concat(h, cmdline.Section("Examples", cmdline.Example(helpExamples)), cmdline.Prose(helpTail+session.ExitCodesHelp))
+	return slices.Concat(h, cmdline.Section("Examples", cmdline.Example(helpExamples)), cmdline.Prose(helpTail+session.ExitCodesHelp+helpManual))
 }
 
 // overviewOf returns the lines of a command and its subcommands in the output of keyval -h.

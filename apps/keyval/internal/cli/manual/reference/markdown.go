@@ -46,7 +46,7 @@ func newProse(commands []string) *prose {
 	const (
 		flag    = `--?[a-z][a-z0-9]*(?:-[a-z0-9]+)*(?:=\w+)?`
 		name    = `[A-Za-z]+_\w*(?:=\w+)?|Keyval-[\w-]+|Idempotency-Key` // of a variable, setting, field or header
-		url     = `https?://(?:[\w.:]*\w)?`
+		url     = `https?://(?:[\w.:/]*\w)?`
 		call    = `(?:GET|PUT|POST|PATCH|DELETE) /[\w/]+`
 		docPage = `docs/[\w/-]+\.md`
 		// An argument differs from the prose after a command by its case or its punctuation.
