@@ -7,6 +7,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/core/command"
 )
 
 // A killed node does not report the outcome of a write that was on its way to disk.
@@ -66,5 +70,27 @@ func TestKillOfBusyNode(t *testing.T) {
 			t.Errorf("%s still serves", m.id)
 		}
 		time.Sleep(time.Minute) // until its goroutines have woken up
+	})
+}
+
+// A leader whose store has stalled is killed, but may still build a request. What it reads in place
+// of its entries must not have the term of a placeholder, or the request violates an invariant.
+func TestKilledLeaderReadsNoPlaceholders(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(Config{Seed: 1, Nodes: 3})
+		defer c.stop()
+		if err := c.bootstrap(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		leader := c.leader()
+		_, heal := setDisks([]*machine{leader.machine}, 2*stallTimeout)
+		defer heal()
+		_, _ = leader.node.Propose(t.Context(), command.Write(command.Put([]byte("k"), nil))) // it stalls the store
+		<-leader.ctx.Done()
+		var entry raft.Log
+		if err := leader.store.GetLog(1, &entry); err != nil || entry.Type != raft.LogNoop || entry.Term == 0 {
+			t.Errorf("got %+v and error %v, want a no-op with a term", entry, err)
+		}
+		time.Sleep(time.Minute) // until its goroutines have finished
 	})
 }

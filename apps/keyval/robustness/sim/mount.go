@@ -293,7 +293,7 @@ func (s crashStore) GetLog(index uint64, l *raft.Log) error {
 	}
 	s.process.end()
 	if s.Store.GetLog(index, l) != nil { // a stalled store stays closed
-		*l = raft.Log{Index: index, Type: raft.LogNoop}
+		*l = raft.Log{Index: index, Term: 1, Type: raft.LogNoop} // term 0 would mark a placeholder
 	}
 	return nil
 }
