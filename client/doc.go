@@ -1,4 +1,4 @@
-// Package client is the Go client for keyval. Its only dependency is a mirror of encoding/json/v2.
+// Package client is the Go client for keyval. It depends only on the standard library.
 //
 // A [Client] is created with the addresses of some of the cluster's nodes. It sends reads to
 // them round-robin and writes to the leader, and fails over when a node is down. Its retries

@@ -1,5 +1,3 @@
 module github.com/forkbikash/keyval/client
 
-go 1.26.0
-
-require github.com/go-json-experiment/json v1.27.2
+go 1.27.0

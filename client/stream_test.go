@@ -150,6 +150,7 @@ func TestConcurrentCallsShareStream(t *testing.T) {
 			transport.CloseIdleConnections()
 			close(p.accept)
 			_ = s.Close()
+			time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
 		})
 	}
 }
@@ -209,6 +210,7 @@ func TestInitialBurstWaitsForStream(t *testing.T) {
 		transport.CloseIdleConnections()
 		close(p.accept)
 		_ = s.Close()
+		time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
 	})
 }
 

@@ -1,17 +1,17 @@
 module github.com/forkbikash/keyval/core
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/forkbikash/keyval/client v0.0.0-20270105211330-8d6d81478065
 	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105211330-8d6d81478065
 	github.com/forkbikash/keyval/transport v0.0.0-20270105211330-8d6d81478065
-	github.com/go-json-experiment/json v1.27.2
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
-	github.com/klauspost/compress v1.20.3
-	golang.org/x/crypto v0.61.0
+	github.com/klauspost/compress v1.21.1
+	golang.org/x/crypto v0.62.0
+	golang.org/x/sync v0.25.0
 	golang.org/x/sys v0.51.0
 	golang.org/x/text v0.45.0
 	golang.org/x/time v0.16.0
@@ -24,9 +24,8 @@ require (
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect
 	github.com/hashicorp/go-metrics v0.5.4 // indirect
-	github.com/hashicorp/go-msgpack/v2 v2.1.2 // indirect
+	github.com/hashicorp/go-msgpack/v2 v2.1.5 // indirect
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
 	github.com/mattn/go-colorable v0.1.15 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
-	golang.org/x/sync v0.25.0
 )

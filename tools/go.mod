@@ -1,6 +1,6 @@
 module github.com/forkbikash/keyval/tools
 
-go 1.26.0
+go 1.27.0
 
 // Some packages of npm have Go in them.
 ignore ./js/node_modules
@@ -12,9 +12,9 @@ tool (
 )
 
 require (
-	golang.org/x/mod v0.42.0
+	golang.org/x/mod v0.44.0
 	golang.org/x/perf v0.0.0-20260929162123-406019bb8b68
-	golang.org/x/tools v0.51.0
+	golang.org/x/tools v0.54.0
 	gonum.org/v1/plot v0.17.0
 )
 
@@ -27,8 +27,8 @@ require (
 	github.com/ajstarks/svgo v0.0.0-20211024235047-1546f124cd8b // indirect
 	github.com/golang/freetype v0.0.0-20170609003504-e2365dfdc4a0 // indirect
 	golang.org/x/image v0.46.0 // indirect
-	golang.org/x/sync v0.23.0 // indirect
-	golang.org/x/sys v0.48.0 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 	golang.org/x/text v0.42.0 // indirect
 	google.golang.org/grpc/cmd/protoc-gen-go-grpc v1.6.2 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect

@@ -3,11 +3,10 @@ package api
 import (
 	"bytes"
 	"cmp"
+	jsonv1 "encoding/json"
+	"encoding/json/v2"
 	"slices"
 	"unicode/utf8"
-
-	"github.com/go-json-experiment/json"
-	jsonv1 "github.com/go-json-experiment/json/v1"
 )
 
 // Both accept what encoding/json does. Its way to report errors takes another pass over the text.

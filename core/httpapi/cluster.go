@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -14,8 +15,6 @@ import (
 	"strings"
 	"time"
 	"unicode"
-
-	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
@@ -289,7 +288,7 @@ func decodeJoin(body []byte) (node.JoinRequest, error) {
 const joinExample = `send a JSON object such as {"id":"node1","addr":"localhost:12001"}`
 
 func joinSyntax(err error) error {
-	var wrongType *jsonv1.UnmarshalTypeError
+	var wrongType *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &wrongType):
 		return badRequest(codeInvalidType, "%s cannot be a %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, joinExample)

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
@@ -10,8 +11,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-
-	jsonv1 "github.com/go-json-experiment/json/v1"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -288,7 +287,7 @@ func decodeObject(body []byte, v any, example string) error {
 		return badRequest(known.code, "%s; send a JSON object such as %s", plain, example)
 	}
 	err := api.UnmarshalRequest(body, v)
-	var wrongType *jsonv1.UnmarshalTypeError
+	var wrongType *json.UnmarshalTypeError
 	switch {
 	case err == nil:
 		return nil
@@ -347,7 +346,7 @@ func jsonFailure(err error) error {
 
 // stepFailure converts the error from decoding the named part of a transaction.
 func stepFailure(name string, err error) error {
-	var wrongType *jsonv1.UnmarshalTypeError
+	var wrongType *json.UnmarshalTypeError
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	switch {
 	case errors.As(err, &wrongType):

@@ -83,6 +83,7 @@ func serveInBubble(t *testing.T, h *Handler) bubbleServer {
 		h.Close()
 		_ = s.Close()
 		serving.Wait()
+		time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
 	})
 	return s
 }

@@ -79,6 +79,7 @@ func watchBubble(t *testing.T, o Options, test func(t *testing.T, s *watched)) {
 			s.handler.Close()
 			_ = s.server.Close()
 			serving.Wait()
+			time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
 		}()
 		test(t, s)
 	})

@@ -44,7 +44,10 @@ func newPipeMember(t *testing.T, id string) *pipeMember {
 	m := &pipeMember{id: id, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	s := &http.Server{Handler: m}
 	go s.Serve(m) //nolint:errcheck // returns after Close
-	t.Cleanup(func() { _ = s.Close() })
+	t.Cleanup(func() {
+		_ = s.Close()
+		time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
+	})
 	return m
 }
 

@@ -25,7 +25,7 @@ func newFixture(t *testing.T) fixture {
 	f.must("git", "config", "user.name", "test")
 	f.must("git", "config", "user.email", "test@example.com")
 	f.must("git", "commit", "--allow-empty", "--message=Start")
-	work := "go 1.26.0\nuse (\n./app\n./base\n./bench\n./bench/nested // unreleased\n./examples/one // unreleased\n./mid\n)\nreplace (\n"
+	work := "go 1.27.0\nuse (\n./app\n./base\n./bench\n./bench/nested // unreleased\n./examples/one // unreleased\n./mid\n)\nreplace (\n"
 	for _, dir := range []string{"base", "bench", "mid"} {
 		work += repository + "/" + dir + " v0.1.0 => ./" + dir + "\n"
 	}
@@ -71,7 +71,7 @@ func (f fixture) write(name, text string) {
 
 func (f fixture) module(dir string, requires ...string) {
 	f.t.Helper()
-	mod, code := "module "+repository+"/"+dir+"\ngo 1.26.0\n", "package "+filepath.Base(dir)+"\n"
+	mod, code := "module "+repository+"/"+dir+"\ngo 1.27.0\n", "package "+filepath.Base(dir)+"\n"
 	for _, other := range requires {
 		mod += "require " + repository + "/" + other + " v0.1.0\n"
 		code += "import _ \"" + repository + "/" + other + "\"\n"

@@ -2,13 +2,12 @@ package interchange
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )

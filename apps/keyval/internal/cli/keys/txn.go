@@ -3,13 +3,12 @@ package keys
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"

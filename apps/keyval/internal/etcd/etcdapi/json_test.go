@@ -107,7 +107,7 @@ func TestJSONPaths(t *testing.T) {
 		status       int
 		want         string
 	}{
-		{"GET", "/version", 200, `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`},
+		{"GET", "/version", 200, `{"etcdserver":"3.7.5","etcdcluster":"3.7.0","storage":"3.7.0"}`},
 		{"GET", "/health", 200, `{"health":"true","reason":""}`},
 		{"GET", "/health?serializable=true", 200, `{"health":"true","reason":""}`},
 		{"POST", "/health", 405, "Method Not Allowed\n"},

@@ -34,7 +34,7 @@ import (
 )
 
 // Version is the etcd release whose API this package serves. Kubernetes checks it.
-const Version = "3.7.4"
+const Version = "3.7.5"
 
 // storageVersion is the storage version that this etcd release reports.
 const storageVersion = "3.7.0"

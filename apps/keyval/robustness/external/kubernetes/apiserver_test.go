@@ -45,7 +45,7 @@ func startAPIServer(t *testing.T, endpoints []string) *apiServer {
 	config.Transport.ServerList = endpoints
 	resource := config.ForResource(schema.GroupResource{Resource: "pods"})
 	open := func(with generic.StorageDecorator) storage.Interface {
-		s, destroy, err := with(resource, pods, keyOf, newPod, newPodList, storage.DefaultNamespaceScopedAttr, nil, nil)
+		s, destroy, err := with(resource, pods, keyOf, registry.NamespaceReverseKeyFunc(pods), newPod, newPodList, storage.DefaultNamespaceScopedAttr, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -177,7 +177,7 @@ const shapes = { note: 'M-3.5 0a3.5 3.5 0 1 0 7 0a3.5 3.5 0 1 0-7 0', warning: '
 
 /**
  * Draws one marker for all times that share a position.
- * @param {keyof shapes} kind
+ * @param {keyof typeof shapes} kind
  * @param {Span} period
  * @param {number[]} times
  */
@@ -193,7 +193,7 @@ const eventMarkers = (period, events) => /** @type {const} */ (['note', 'warning
 /** Explains the markers and the bands. */
 export function markerLegend() {
   const entry = (/** @type {Element} */ sample, /** @type {string} */ text) => el('li', null, svg('svg', { viewBox: '-8 -8 16 16', 'aria-hidden': 'true' }, sample), text)
-  const marker = (/** @type {keyof shapes} */ kind) => svg('path', { class: `marker ${kind}`, d: shapes[kind] })
+  const marker = (/** @type {keyof typeof shapes} */ kind) => svg('path', { class: `marker ${kind}`, d: shapes[kind] })
   const bar = (/** @type {string} */ kind) => svg('path', { class: kind, d: 'M-8-4h16v8h-16z' })
   return el('ul.markers', { 'aria-label': 'Legend' }, entry(marker('key'), 'Key changed'), entry(marker('note'), 'Event'), entry(marker('warning'), 'Warning'),
     entry(marker('critical'), 'Critical'), entry(bar('absent'), 'Down, or no leader'), entry(bar('planned'), 'Planned stop'))
