@@ -97,8 +97,7 @@ func (l *Lock) Err() error { return context.Cause(l.held) }
 // holder knows. It advances while the cluster is reachable. If the lock's key is deleted, it
 // is the time at which the holder noticed.
 func (l *Lock) Until() time.Time {
-	var deletion *deletedError
-	if errors.As(l.Err(), &deletion) {
+	if deletion, ok := errors.AsType[*deletedError](l.Err()); ok {
 		return deletion.noticed
 	}
 	return l.lease.Until()

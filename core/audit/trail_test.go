@@ -77,8 +77,7 @@ func TestFloodIsRateLimited(t *testing.T) {
 		if got := [...]int{count(`"login_failed"`), count(`"changed"`), count("192.0.2.2"), count("forbidden")}; got != [...]int{perClient + 1, 1000, 1, 1} {
 			t.Errorf("it wrote %d failures, %d changes, %d of another and %d of another kind", got[0], got[1], got[2], got[3])
 		}
-		time.Sleep(summaryAfter + 1)
-		synctest.Wait()
+		synctest.Sleep(summaryAfter + 1)
 		if count(`"event":"left_out","code":"unauthorized","count":995}`) != 1 {
 			t.Errorf("it does not sum up what was left out: %s", out.end())
 		}

@@ -83,8 +83,7 @@ func TestReadersDuringWrites(t *testing.T) {
 // checkEvents follows one of the keys, which every revision changes.
 func checkEvents(s *State, at Position) (Position, error) {
 	events, next, err := s.Events(Single("left"), at, 10)
-	var compacted *CompactedError
-	if errors.As(err, &compacted) {
+	if compacted, ok := errors.AsType[*CompactedError](err); ok {
 		return Position{Revision: compacted.Oldest}, nil
 	}
 	for _, e := range events {
@@ -98,8 +97,7 @@ func checkEvents(s *State, at Position) (Position, error) {
 // checkGapless follows all keys, of which every revision changes some.
 func checkGapless(s *State, at Position) (Position, error) {
 	events, next, err := s.Events(Range{}, at, 7)
-	var compacted *CompactedError
-	if errors.As(err, &compacted) {
+	if compacted, ok := errors.AsType[*CompactedError](err); ok {
 		return Position{Revision: compacted.Oldest}, nil
 	}
 	for _, e := range events {

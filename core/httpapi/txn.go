@@ -258,8 +258,7 @@ func checkStep(name, key string, value []byte, l fsm.Limits) error {
 	if err == nil {
 		err = checkValue([]byte(key), value, l)
 	}
-	var f *failure
-	if errors.As(err, &f) {
+	if f, ok := errors.AsType[*failure](err); ok {
 		f.detail = name + ": " + f.detail
 	}
 	return err

@@ -140,8 +140,7 @@ func TestRaftDoesNotWaitForTheState(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		nodes, leader := net.cluster(3), net.leader()
 		follower, term := nodes[1], leader.Term()
-		time.Sleep(3 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(3 * time.Second)
 		for _, n := range nodes {
 			defer lockState(n)()
 		}

@@ -146,8 +146,7 @@ func TestConcurrentLeadershipTransfers(t *testing.T) {
 		for range 2 {
 			go func() {
 				to, err := leader.MoveLeadership(t.Context(), "")
-				var elsewhere *NotLeaderError // for a request that arrived after the transfer
-				if errors.As(err, &elsewhere) {
+				if elsewhere, ok := errors.AsType[*NotLeaderError](err); ok {
 					to = elsewhere.Leader.ID
 				} else if err != nil {
 					t.Error(err)

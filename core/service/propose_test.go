@@ -50,8 +50,7 @@ func TestTokenUseIsNotRecordedForRestoredToken(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(useDelay)
-			synctest.Wait()
+			synctest.Sleep(useDelay)
 			select {
 			case recorded = <-link.sent:
 			default:

@@ -145,8 +145,7 @@ func live(t *testing.T, life []step, disk logstore.Store, d *fakeDisk) (steps in
 		}
 		if err == nil {
 			steps = i + 1
-			time.Sleep(time.Second) // the mark is written meanwhile
-			synctest.Wait()
+			synctest.Sleep(time.Second) // the mark is written meanwhile
 		}
 	}
 	if err != nil && !errors.Is(err, errStopped) {
@@ -287,8 +286,7 @@ func TestLostTailIsDetected(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close() //nolint:errcheck // the test is about what a crash leaves
-			time.Sleep(window)
-			synctest.Wait()
+			synctest.Sleep(window)
 			_, last, err := bounds(disk)
 			if err != nil || last == 0 || mode == Off {
 				return // no acknowledged entry could be lost

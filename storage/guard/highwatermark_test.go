@@ -215,8 +215,7 @@ func TestMarkThatCannotBeWrittenIsReported(t *testing.T) {
 		}))
 		w.start()
 		raise(t, w, 1)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if !errors.Is(reported, broken) {
 			t.Errorf("got %v reported, want the error of the disk", reported)
 		}

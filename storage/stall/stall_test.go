@@ -88,13 +88,11 @@ func TestCallThatHangs(t *testing.T) {
 					}
 					late <- err
 				}()
-				time.Sleep(timeout - time.Nanosecond)
-				synctest.Wait()
+				synctest.Sleep(timeout - time.Nanosecond)
 				if got := r.reported(); len(got) != 0 {
 					t.Fatalf("before the timeout: got reports %v", got)
 				}
-				time.Sleep(time.Nanosecond)
-				synctest.Wait()
+				synctest.Sleep(time.Nanosecond)
 				if got := r.reported(); len(got) != 1 || !isStall(got[0], name) || r.at != timeout {
 					t.Fatalf("got reports %v at %v, want one at %v", got, r.at, timeout)
 				}
@@ -133,8 +131,7 @@ func TestLateWriteLands(t *testing.T) {
 		r.script.Inject(faulty.Fault{On: faulty.StoreLogs, Hang: wake})
 		late := make(chan error, 1)
 		go func() { late <- r.store.StoreLog(&raft.Log{Index: 2}) }()
-		time.Sleep(timeout)
-		synctest.Wait()
+		synctest.Sleep(timeout)
 		close(wake)
 		if err := <-late; !isStall(err, "StoreLog") {
 			t.Errorf("got %v", err)
@@ -201,8 +198,7 @@ func TestErrWarnsAtHalfTime(t *testing.T) {
 			wait  time.Duration
 			warns bool
 		}{{timeout/2 - time.Nanosecond, false}, {time.Nanosecond, true}} {
-			time.Sleep(tc.wait)
-			synctest.Wait()
+			synctest.Sleep(tc.wait)
 			if err := r.detector.Err(); (err != nil) != tc.warns {
 				t.Errorf("got %v, want an error: %v", err, tc.warns)
 			}
@@ -239,8 +235,7 @@ func TestPause(t *testing.T) {
 				})
 				done := make(chan error, 1)
 				go func() { done <- store.StoreLog(&raft.Log{Index: 1}) }()
-				time.Sleep(slowAfter)
-				synctest.Wait()
+				synctest.Sleep(slowAfter)
 				if detector.Err() == nil {
 					t.Errorf("after %v: got no error", slowAfter)
 				}
@@ -273,8 +268,7 @@ func TestHangAfterIdling(t *testing.T) {
 		began := time.Now()
 		go func() { _ = r.store.GetLog(1, new(raft.Log)) }() // it hangs
 		for len(r.reported()) == 0 {
-			time.Sleep(time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(time.Millisecond)
 		}
 		if took := time.Since(began); took != timeout {
 			t.Errorf("reported after %v, want %v", took, timeout)

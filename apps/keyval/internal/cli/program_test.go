@@ -371,8 +371,7 @@ func TestErrorEndsLog(t *testing.T) {
 			return errors.New("the disk hangs")
 		}
 		p.run(t.Context(), []string{"keyval", "./d"})
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if got, want := stderr.String(), "keyval: the disk hangs\n"; got != want {
 			t.Errorf("got standard error %q, want %q", got, want)
 		}

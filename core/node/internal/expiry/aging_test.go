@@ -10,8 +10,7 @@ import (
 
 // electAfter begins a new term after the given time.
 func (l *fakeLog) electAfter(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	l.mu.Lock()
 	l.depose()
 	l.mu.Unlock()
@@ -95,8 +94,7 @@ func TestRepeatedGrantSettlesNothing(t *testing.T) {
 		grant := command.GrantLeaseWithID(1, ttl)
 		grant.IdempotencyKey = []byte("key")
 		l.apply(grant)
-		time.Sleep(ttl + expiryInterval*3/2)
-		synctest.Wait()
+		synctest.Sleep(ttl + expiryInterval*3/2)
 		l.apply(grant)
 		_ = l.renew(1) // it may be too late
 		l.apply(l.inFlight...)

@@ -242,8 +242,7 @@ func allFaults() (all []fault) {
 // wantAllExpire allows for a TTL, a step that hangs, and another TTL under the next leader.
 func (l *fakeLog) wantAllExpire() {
 	l.t.Helper()
-	time.Sleep(4*ttl + time.Second)
-	synctest.Wait()
+	synctest.Sleep(4*ttl + time.Second)
 	if left := l.state.Leases(); len(left) > 0 {
 		l.t.Errorf("got the leases %+v, want all expired", left)
 	}

@@ -148,8 +148,7 @@ func IsRemote(addr string) bool {
 
 // PlainError strips the operation and the address from err, for messages that already contain them.
 func PlainError(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err
 	}
 	return err

@@ -251,8 +251,7 @@ func FullName(file string) string {
 // WithoutPath strips the path from an os.PathError, since it may not be the name that the user
 // gave.
 func WithoutPath(err error) error {
-	var about *os.PathError
-	if errors.As(err, &about) {
+	if about, ok := errors.AsType[*os.PathError](err); ok {
 		return about.Err
 	}
 	return err

@@ -345,8 +345,7 @@ func (i *importer) read(ctx context.Context, what string, reported bool, take fu
 
 // inputError turns an error in the input into a usage error.
 func (i *importer) inputError(err error) error {
-	var wrong *interchange.Error
-	if errors.As(err, &wrong) {
+	if _, ok := errors.AsType[*interchange.Error](err); ok {
 		return cmdline.Usagef("%s: %w", i.label(), err)
 	}
 	return err

@@ -329,8 +329,7 @@ func TestSlowWatcherDoesNotBlockOthers(t *testing.T) {
 		for range writes {
 			n.put(t, "a="+strings.Repeat("v", 10<<10))
 		}
-		time.Sleep(5 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(5 * time.Second)
 		read := int64(0)
 		for len(s.got) > 0 {
 			read += int64(len((<-s.got).Events))
@@ -453,8 +452,7 @@ func (w *watchClient) requestProgress() {
 func (w *watchClient) want(what string, want ...string) {
 	w.t.Helper()
 	synctest.Wait()
-	time.Sleep(2 * time.Second) // lets throttled watches catch up
-	synctest.Wait()
+	synctest.Sleep(2 * time.Second) // lets throttled watches catch up
 	var got []string
 	for more := true; more; {
 		select {
@@ -554,8 +552,7 @@ func TestProgressRequests(t *testing.T) {
 			s.requestProgress()
 		}
 		synctest.Wait()
-		time.Sleep(2 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(2 * time.Second)
 		received, newest := map[int64]int64{0: 2, 1: 2}, int64(2)
 		for len(s.got) > 0 {
 			r := <-s.got

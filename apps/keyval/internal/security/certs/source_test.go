@@ -158,8 +158,7 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 		s := open(t, used, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		node := s.TLS() // as a transport has it: once
 		soon := func() {
-			time.Sleep(2 * checkEvery)
-			synctest.Wait()
+			synctest.Sleep(2 * checkEvery)
 		}
 		reaches := func(host string) {
 			t.Helper()
@@ -181,8 +180,7 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 
 		renewed := issue(t, dir, "renewed", 5*day, "new.example")
 		replace(t, used.Cert, contentsOf(t, renewed.Cert)[:100])
-		time.Sleep(checkEvery)
-		synctest.Wait()
+		synctest.Sleep(checkEvery)
 		says("cannot be used", 0) // it may be about to be written
 		reaches("old.example")
 		reaches("old.example")
@@ -210,8 +208,7 @@ func TestChangedFilesAreReloaded(t *testing.T) {
 		says("new certificates are in use", 3)
 
 		says("expires soon", 0)
-		time.Sleep(4 * time.Minute) // the last tenth of 70 minutes
-		synctest.Wait()
+		synctest.Sleep(4 * time.Minute) // the last tenth of 70 minutes
 		says("expires soon", 1)
 	})
 }

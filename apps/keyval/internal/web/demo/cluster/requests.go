@@ -40,8 +40,7 @@ func (c *Cluster) Write(ctx context.Context, at, key string, value *string) reco
 		write := func(p *process) (fsm.Result, error) { return p.node.Propose(ctx, command.Write(mutation)) }
 		result, err := write(p)
 		via := ""
-		var elsewhere *node.NotLeaderError
-		if errors.As(err, &elsewhere) {
+		if elsewhere, ok := errors.AsType[*node.NotLeaderError](err); ok {
 			var leader *process
 			if leader, err = c.forward(ctx, p, elsewhere.Leader.ID); err == nil {
 				via = fmt.Sprintf(" via %s", leader.id)
