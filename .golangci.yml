@@ -83,6 +83,9 @@ linters:
       # These stand for other people's programs.
       - path: ^(examples/embedded/main|apps/keyval/embedded/(example|process)_test)\.go$
         text: import 'log'|Close` is not checked
+      # Users have X25519 keys, and Debian 12's age-keygen creates no others.
+      - linters: [staticcheck]
+        text: age\.(GenerateX25519Identity|ParseRecipients) is deprecated
 
 formatters:
   enable:

@@ -139,6 +139,7 @@ func (v Value) pack(scratch *[]byte) (_ Value, ok bool) {
 		head := Value{data: s}.head()
 		b := slices.Grow((*scratch)[:0], hashBytes+headBytes+s2.MaxEncodedLen(len(s)))[:hashBytes]
 		b = append(b, head...)
+		//nolint:staticcheck // its successor, MinLZ, takes only 8 MiB, and a value can be larger
 		*scratch = b[:len(b)+len(s2.Encode(b[len(b):cap(b)], bytesOf(s[len(head):])))]
 		return len(*scratch) <= len(s)/4*3 || packAll
 	}
