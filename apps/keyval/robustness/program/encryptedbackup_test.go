@@ -19,17 +19,25 @@ func TestEncryptedBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	hybrid, err := age.GenerateHybridIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
 	passphrase, key, wrong := filepath.Join(dir, "passphrase"), filepath.Join(dir, "key"), filepath.Join(dir, "wrong")
 	write(t, passphrase, "correct horse\n")
 	write(t, key, identity.String())
+	hybridKey := filepath.Join(dir, "hybrid")
+	write(t, hybridKey, hybrid.String())
 	write(t, wrong, "battery staple\n")
 	plain := filepath.Join(dir, "plain.backup")
 	c.keyval("backup", plain)
 	runQuietly(t, "backup", "verify", plain)
+	run(t, "backup", "-recipient="+key, plain).expect(t, 2, "age-keygen -y")
 
 	for _, tt := range []struct{ name, encrypt, decrypt string }{
 		{"passphrase", "-passphrase-file=" + passphrase, "-passphrase-file=" + passphrase},
 		{"key", "-recipient=" + identity.Recipient().String(), "-identity=" + key},
+		{"post-quantum", "-recipient=" + hybrid.Recipient().String(), "-identity=" + hybridKey},
 	} {
 		file := filepath.Join(dir, tt.name+".backup")
 		c.keyval("put", "k", tt.name)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"runtime/debug"
+	"strings"
 
 	"filippo.io/age"
 
@@ -50,8 +51,10 @@ func (o *AgeOptions) EncryptSettings() []*cmdline.Setting {
 			Name: "recipient", Arg: "KEY", NoEnv: true, Usage: "encrypt the backup to a public key from age-keygen (age1...)",
 			Parse: func(text string) error {
 				o.Recipient = text
-				_, err := age.ParseX25519Recipient(text)
-				return err
+				if _, err := age.ParseRecipients(strings.NewReader(text)); err != nil {
+					return errors.New("want a public key that begins with age1: age-keygen -y FILE prints that of a private key")
+				}
+				return nil
 			},
 		},
 	}
@@ -101,11 +104,11 @@ func (o *AgeOptions) Encrypt(ctx context.Context, s *session.Session, to io.Writ
 	case o.Passphrase != "" && o.Recipient != "":
 		return nil, cmdline.Usagef("-passphrase-file and -recipient are mutually exclusive")
 	case o.Recipient != "":
-		r, err := age.ParseX25519Recipient(o.Recipient)
+		r, err := age.ParseRecipients(strings.NewReader(o.Recipient))
 		if err != nil {
 			return nil, err
 		}
-		return age.Encrypt(to, r)
+		return age.Encrypt(to, r...)
 	case o.Passphrase == "" && o.asked == "":
 		return nopWriteCloser{to}, nil
 	}
