@@ -390,7 +390,7 @@ func (h *Handler) send(w *response, status int, mediaType []string, body []byte)
 		header[contentType] = mediaType
 	}
 	h.setCommon(header)
-	if len(body) > chunkedAbove {
+	if len(body) > chunkedAbove || status >= http.StatusBadRequest { // respondEarly flushes an error
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	w.WriteHeader(status)

@@ -176,6 +176,24 @@ func TestRefusalOfLargeBody(t *testing.T) {
 	}
 }
 
+// curl stops sending a body when it gets an error, and waits for the end of the response.
+func TestRefusalEndsBeforeBody(t *testing.T) {
+	s := serve(t, newFake("n1"), Options{})
+	conn, err := net.Dial("tcp", addr(s))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(20 * time.Second)) // before the server gives up on the body
+	if _, err := io.WriteString(conn, "PUT /key/a HTTP/1.1\r\nHost: x\r\nContent-Length: 33554432\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	resp := newResponses(conn).next(t)
+	if body, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode != http.StatusRequestEntityTooLarge {
+		t.Errorf("got %s %s, %v", resp.Status, body, err)
+	}
+}
+
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) {

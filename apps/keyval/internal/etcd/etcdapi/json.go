@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -234,6 +235,7 @@ func answerErrorWith(w http.ResponseWriter, code int, err error) {
 	if why.Code() == codes.Unauthenticated {
 		w.Header().Set("WWW-Authenticate", why.Message())
 	}
+	w.Header().Set("Content-Length", strconv.Itoa(len(text))) // it may be flushed before the request has ended
 	w.WriteHeader(code)
 	_, _ = w.Write(text) // the client may have left
 }

@@ -142,6 +142,26 @@ func TestJSONEnforcesLimitsAndOrigin(t *testing.T) {
 	}
 }
 
+// curl stops sending a body when it gets an error, and waits for the end of the response.
+func TestJSONRefusalEndsBeforeBody(t *testing.T) {
+	conn, err := net.Dial("tcp", startNodes(t, 1)[0].addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(20 * time.Second)) // before the server gives up on the body
+	if _, err := io.WriteString(conn, "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 33554432\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), "too large") {
+		t.Errorf("got %s %s, %v", resp.Status, body, err)
+	}
+}
+
 // openJSONStream starts a streaming call. It returns a writer for further requests and a reader of the
 // responses.
 func openJSONStream(t *testing.T, n *testNode, path, first string) (more io.Writer, lines *bufio.Reader) {
