@@ -291,7 +291,7 @@ func joinSyntax(err error) error {
 	var wrongType *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &wrongType):
-		return badRequest(codeInvalidType, "%s cannot be a %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, joinExample)
+		return badRequest(codeInvalidType, "%s cannot be a JSON %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, joinExample)
 	case strings.Contains(err.Error(), "unknown field"):
 		return badRequest(codeUnknownField, "%s: this version does not support it; is this node older than the joining node?", strings.TrimPrefix(err.Error(), "json: "))
 	}

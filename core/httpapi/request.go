@@ -296,7 +296,7 @@ func decodeObject(body []byte, v any, example string) error {
 		if quoted && kind == "number" { // the field takes other numbers
 			return badRequest(codeInvalidType, "%s is out of range or not a whole number: send a JSON object such as %s", wrongType.Field, example)
 		}
-		return badRequest(codeInvalidType, "%s cannot be a %s: send a JSON object such as %s", wrongType.Field, kind, example)
+		return badRequest(codeInvalidType, "%s cannot be a JSON %s: send a JSON object such as %s", cmp.Or(wrongType.Field, "the body"), kind, example)
 	case strings.Contains(err.Error(), "unknown field"):
 		return badRequest(codeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
 	}
@@ -350,7 +350,7 @@ func stepFailure(name string, err error) error {
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	switch {
 	case errors.As(err, &wrongType):
-		return badRequest(codeInvalidType, "%s: %s cannot be a %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
+		return badRequest(codeInvalidType, "%s: %s cannot be a JSON %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
 	case strings.EqualFold(reason, `unknown field "ttl"`): // without it, the key would be permanent
 		return badRequest(codeUnknownField, `%s has the %s: %s"lease": "ID"`, name, reason, expiryAdvice)
 	case strings.HasPrefix(reason, "unknown field"):

@@ -52,7 +52,7 @@ func (o *AgeOptions) EncryptSettings() []*cmdline.Setting {
 			Parse: func(text string) error {
 				o.Recipient = text
 				if _, err := age.ParseRecipients(strings.NewReader(text)); err != nil {
-					return errors.New("want a public key that begins with age1: age-keygen -y FILE prints that of a private key")
+					return errors.New("want a complete public key, which begins with age1: age-keygen -y FILE prints that of a private key")
 				}
 				return nil
 			},
