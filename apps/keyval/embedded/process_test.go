@@ -20,7 +20,7 @@ import (
 )
 
 func TestImports(t *testing.T) {
-	t.Parallel()
+	// Not parallel: while it starts, a child process keeps the listeners of other tests open.
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".", "../keyvaltest").Output()
 	must(t, err)
 	large := regexp.MustCompile(`(?m)^(expvar|net/http/pprof|.*(/plugs|urfave|grpc|prometheus|opentelemetry|minio|pebble|/boltstore|go\.etcd\.io/etcd).*)$`)

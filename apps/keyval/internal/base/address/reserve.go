@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"strconv"
+	"syscall"
 )
 
 // Reserve chooses a free TCP port on host. Until the result is closed, the system gives that port to no one
@@ -15,7 +16,7 @@ func Reserve(ctx context.Context, host string) (port string, _ io.Closer, _ erro
 	if err != nil {
 		return "", nil, err
 	}
-	defer l.Close()
+	defer closeListener(l.(*net.TCPListener))
 	// The accepted end of a connection keeps the port in use.
 	dialed, err := new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
 	if err != nil {
@@ -26,6 +27,20 @@ func Reserve(ctx context.Context, host string) (port string, _ io.Closer, _ erro
 		return "", nil, errors.Join(err, dialed.Close())
 	}
 	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port), reservation{dialed, accepted}, nil
+}
+
+// closeListener stops listening before it closes l. A child process that is just starting has a copy of
+// the socket, which would go on listening. Not every system supports that.
+func closeListener(l *net.TCPListener) {
+	if raw, err := l.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { shutDown(syscall.Shutdown, fd) })
+	}
+	_ = l.Close()
+}
+
+// shutDown is generic because the type of a descriptor differs on Windows.
+func shutDown[FD ~int | ~uintptr](shutdown func(FD, int) error, fd uintptr) {
+	_ = shutdown(FD(fd), syscall.SHUT_RD)
 }
 
 type reservation struct{ dialed, accepted net.Conn }
