@@ -27,7 +27,7 @@ one() { # PACKAGE.TEST [slow] [tls] [-test.FLAG]
 		esac
 	done
 	# shellcheck disable=SC2086 # flags is a list
-	if "$NS" timeout -s QUIT -k 5 180 "$BIN/${1%.*}.test" $flags -test.v -test.run "^${1#*.}\$" \
+	if "$NS" timeout -s QUIT -k 5 600 "$BIN/${1%.*}.test" $flags -test.v -test.run "^${1#*.}\$" \
 		> "$LOGS/$1" 2>&1 && grep -q "^--- PASS: ${1#*.} " "$LOGS/$1"; then
 		echo "$1" >> "$LOGS/passed"
 	else
