@@ -3,9 +3,9 @@ module github.com/forkbikash/keyval/examples/custom-backend
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270105211330-8d6d81478065
-	github.com/forkbikash/keyval/bench v0.0.0-20270105211330-8d6d81478065
-	github.com/forkbikash/keyval/logstore v0.0.0-20270105211330-8d6d81478065
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270108115718-5cd98da5f7ff
+	github.com/forkbikash/keyval/bench v0.0.0-20270108115718-5cd98da5f7ff
+	github.com/forkbikash/keyval/logstore v0.0.0-20270108115718-5cd98da5f7ff
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 )
@@ -38,11 +38,11 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270105211330-8d6d81478065 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270105211330-8d6d81478065 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270105211330-8d6d81478065 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270105211330-8d6d81478065 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270105211330-8d6d81478065 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270108115718-5cd98da5f7ff // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270108115718-5cd98da5f7ff // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270108115718-5cd98da5f7ff // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270108115718-5cd98da5f7ff // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270108115718-5cd98da5f7ff // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
