@@ -26,6 +26,7 @@ func TestFilesOfEarlierReleases(t *testing.T) {
 	replay(t, "testdata/version9", Summary{Index: 708, Term: 1, Revision: 0x66515768e0012, Keys: 3, Checksum: 0x5d03821f61e048f6})
 	replay(t, "testdata/version10", Summary{Index: 800, Term: 1, Revision: 0x66514bfa0c6d7, Keys: 5, Checksum: 0x3512c487cbcd4b9f})
 	replay(t, "testdata/version11", Summary{Index: 880, Term: 36, Revision: 0x66516a8ec2d1a, Keys: 6, Checksum: 0x79a185cd9cc0fbce})
+	replay(t, "testdata/version12", Summary{Index: 881, Term: 36, Revision: 0x6651422735988, Keys: 6, Checksum: 0xa858d9f47579dbcb})
 }
 
 // replay checks that the files in dir lead to the same state as in their release.

@@ -59,6 +59,8 @@ var (
 		`age_leases{term:<1|$TERM|$TERM> elapsed_ms:<7000|40000>}`,
 		`announce_member{etcd_id:<7|8> peer_urls:"http://a:1" replaces:"node<0|1>" drained:<true|false>}`,
 		`report_archive{name:"<x|y>" keep_seconds:9000 earlier{cluster_id:"<two|three>" revision:$REV time_ms:$NOW}}`,
+		`revert{revision:$REV change:true <||from:"a/" to:"a0">}`,
+		`txn{bulk:true compare{key:"$KEY" relation:RELATION_EQUAL exists:<true|false>} success{mutation{key:"$KEY" put:"$VALUE"}} success{mutation{key:"$KEY" delete{}}}}`,
 	}
 )
 

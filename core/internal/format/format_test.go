@@ -61,7 +61,7 @@ func TestReleasedVersionsAreUnchanged(t *testing.T) {
 	released := map[uint32]uint32{
 		1: 0xb0568abd, 2: 0x61c63411, 3: 0x47bde6c1, 4: 0xe6fbf9d8, 5: 0x504d0588,
 		6: 0xc2eab295, 7: 0xef5a652d, 8: 0xd5640cc4, 9: 0x8e6ea7ac, 10: 0xf6d0d4bb,
-		11: 0x24971105,
+		11: 0x24971105, 12: 0xe64b9b7d,
 	}
 	sums := map[uint32]uint32{}
 	add := func(version uint32, facts ...any) { sums[version] += crc32.ChecksumIEEE(fmt.Appendln(nil, facts...)) }
