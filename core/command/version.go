@@ -7,7 +7,7 @@ import (
 
 // Version is the newest entry version that this build writes. It reads every version from 1 on.
 // Package fsm documents what each version changes.
-const Version = 12
+const Version = 13
 
 // OldestWritten is the oldest version that this build writes. A cluster with older data switches to it
 // with the first entry of a leader.

@@ -46,6 +46,10 @@ const (
 	version11 = 11
 	// A revert can undo one revision. A bulk transaction can write any number of keys.
 	version12 = 12
+	// The values that a transaction compares or sorts count toward a limit.
+	// A restore omits the keys of locks that have ended since the backup.
+	// A compaction removes the plain versions of what Kubernetes has encrypted from the journal.
+	version13 = 13
 
 	newest = command.Version
 )
