@@ -5,8 +5,8 @@ PLATFORMS := linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 win
 
 cross: $(PLATFORMS:%=dist/%) ## build dist/OS/ARCH/keyval for every platform, without cgo
 
-cross-check: ## type-check the program for every platform, which is much quicker than cross
-	cd tools && GOWORK=off $(MODULES) typecheck apps/keyval $(PLATFORMS)
+cross-check: ## type-check all packages and their tests for every platform, which is much quicker than cross
+	cd tools && GOWORK=off $(MODULES) typecheck $(PLATFORMS)
 
 # Before dist/%, because make 3.81 takes the first rule that matches.
 dist/etcd/%: FORCE

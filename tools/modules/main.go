@@ -23,8 +23,7 @@ const usage = `usage: modules COMMAND
   tidy                 complete each go.mod and go.sum
   tidy-check           print what tidy would change, and fail if there are changes
   install              go install and go get from a git URL of HEAD
-  typecheck DIR OS/ARCH...
-                       type-check the program in DIR for other platforms
+  typecheck OS/ARCH... type-check all packages and their tests for other platforms
 `
 
 func main() {
@@ -60,8 +59,8 @@ func run(ctx context.Context, args []string) (err error) {
 		return w.checkTidy(ctx, tmp)
 	case command == "install" && len(args) == 0:
 		return w.checkInstall(ctx, tmp)
-	case command == "typecheck" && len(args) > 1:
-		return w.typecheck(ctx, args[0], args[1:])
+	case command == "typecheck" && len(args) > 0:
+		return w.typecheck(ctx, args)
 	default:
 		return fmt.Errorf("invalid command %q\n%s", strings.Join(append([]string{command}, args...), " "), usage)
 	}

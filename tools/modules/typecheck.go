@@ -18,33 +18,32 @@ import (
 // NeedSyntax with NeedDeps loads from source, so nothing is compiled.
 const fromSource = packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedSyntax | packages.NeedTypes | packages.NeedTypesSizes
 
-// typecheck type-checks the program in dir, and all that it imports, for each platform, given
-// as OS/ARCH. It finds what a compiler would, in a fraction of the time of a first build.
-func (w workspace) typecheck(ctx context.Context, dir string, platforms []string) error {
+// typecheck type-checks the program with all that it imports, and the workspace's other packages and
+// tests, for each platform, given as OS/ARCH. It finds what a compiler would, in a fraction of the time
+// of a first build.
+func (w workspace) typecheck(ctx context.Context, platforms []string) error {
 	for _, platform := range platforms {
 		goos, goarch, _ := strings.Cut(platform, "/")
-		loaded, err := packages.Load(&packages.Config{
-			Context: ctx,
-			Mode:    fromSource,
-			Dir:     w.root,
-			Env:     append(os.Environ(), "GOWORK=", "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch),
-		}, "./"+dir)
+		env := []string{"GOWORK=", "CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch}
+		program, err := packages.Load(&packages.Config{Context: ctx, Mode: fromSource, Dir: w.root, Env: append(os.Environ(), env...)}, "./apps/keyval")
 		if err != nil {
 			return fmt.Errorf("%s: %w", platform, err)
 		}
-		if n := packages.PrintErrors(loaded); n > 0 {
-			return fmt.Errorf("%s: %s does not compile", platform, dir)
+		if packages.PrintErrors(program) > 0 {
+			return fmt.Errorf("%s: the program does not compile", platform)
 		}
-		fmt.Printf("ok  %s on %s\n", dir, platform)
+		if err := typecheckWithTests(ctx, w.root, "work", env); err != nil {
+			return fmt.Errorf("%s: %w", platform, err)
+		}
+		fmt.Println("ok ", platform)
 	}
 	return nil
 }
 
-// typecheckTests type-checks m's packages with their tests, against the versions in modFile. It reads
-// only the declarations of other modules. go vet would compile and analyze them all, and make lint
-// already runs it in the workspace.
-func (w workspace) typecheckTests(ctx context.Context, m member, modFile string) error {
-	dir, err := filepath.EvalSymlinks(filepath.Join(w.root, m.dir))
+// typecheckWithTests type-checks the packages in dir that match pattern, with their quick and long
+// tests. It reads only the declarations of packages outside dir. go vet would compile and analyze them all.
+func typecheckWithTests(ctx context.Context, dir, pattern string, env []string, buildFlags ...string) error {
+	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		return err
 	}
@@ -53,8 +52,8 @@ func (w workspace) typecheckTests(ctx context.Context, m member, modFile string)
 		Mode:       fromSource,
 		Tests:      true,
 		Dir:        dir,
-		Env:        append(os.Environ(), "GOWORK=off"),
-		BuildFlags: []string{"-tags=long", "-modfile=" + modFile},
+		Env:        append(os.Environ(), env...),
+		BuildFlags: append(buildFlags, "-tags=long"),
 		ParseFile: func(fset *token.FileSet, name string, src []byte) (*ast.File, error) {
 			file, err := parser.ParseFile(fset, name, src, parser.SkipObjectResolution)
 			// A test's generated main package is in the build cache, without an extension.
@@ -63,7 +62,7 @@ func (w workspace) typecheckTests(ctx context.Context, m member, modFile string)
 			}
 			return file, err
 		},
-	}, "./...")
+	}, pattern)
 	if err != nil {
 		return err
 	}
@@ -78,7 +77,7 @@ func (w workspace) typecheckTests(ctx context.Context, m member, modFile string)
 		}
 	}
 	if failed {
-		return errors.New("the tests do not compile")
+		return errors.New("a package or its tests do not compile")
 	}
 	return nil
 }

@@ -129,7 +129,7 @@ func (w workspace) standalone(ctx context.Context, tmp string) error {
 		if err := w.goCommand(ctx, m, "build", "-modfile="+name, "-ldflags=-s -w", "-o", os.DevNull, "./..."); err != nil {
 			return err
 		}
-		return w.typecheckTests(ctx, m, name)
+		return typecheckWithTests(ctx, filepath.Join(w.root, m.dir), "./...", []string{"GOWORK=off"}, "-modfile="+name)
 	})
 }
 

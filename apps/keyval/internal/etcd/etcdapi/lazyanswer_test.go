@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http/httptest"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -139,4 +140,11 @@ func TestLargeAnswerNeedsNoMemoryForRequests(t *testing.T) {
 			t.Errorf("got %d keys, or a wrong value", len(got))
 		}
 	}
+}
+
+func liveHeap() float64 {
+	var m runtime.MemStats
+	runtime.GC() // garbage must not count
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc)
 }

@@ -5,7 +5,6 @@ package etcdapi
 import (
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"syscall"
 	"testing"
 	"time"
@@ -97,13 +96,6 @@ func BenchmarkManyWatches(b *testing.B) {
 			b.ReportMetric(held/float64(test.watches), "B/watch")
 		})
 	}
-}
-
-func liveHeap() float64 {
-	var m runtime.MemStats
-	runtime.GC() // garbage must not count
-	runtime.ReadMemStats(&m)
-	return float64(m.HeapAlloc)
 }
 
 func processorTime(b *testing.B) time.Duration {
