@@ -43,7 +43,7 @@ func testReopenAfterFailedSync(t *testing.T, store logstore.Opener) {
 		truncate -s 64M host/image; mkfs.ext4 -q -b 4096 -O ^has_journal host/image; mount -o loop,noinit_itable host/image disk
 		mkdir disk/log`)
 	if err != nil {
-		if os.Getenv("CI") == "true" {
+		if os.Getenv("KEYVAL_TEST_NO_SKIP") != "" {
 			t.Fatal(err)
 		}
 		t.Skipf("needs root, mkfs.ext4 and a loop device: %v", err)

@@ -24,7 +24,8 @@ import (
 const dirEnv = "KEYVAL_TEST_TRACED_DIR"
 
 // Run calls scenario with an empty directory, in a traced copy of the test. Files whose paths match the
-// regular expression scratch need not survive a power loss. Run skips the test without strace, except in CI.
+// regular expression scratch need not survive a power loss. Run skips the test without strace, unless
+// KEYVAL_TEST_NO_SKIP is set.
 func Run(t *testing.T, scratch string, scenario func(dir string)) {
 	t.Helper()
 	if dir := os.Getenv(dirEnv); dir != "" {
@@ -33,7 +34,7 @@ func Run(t *testing.T, scratch string, scenario func(dir string)) {
 		mark(t, setUp) // the test's cleanup follows
 		return
 	}
-	if out, err := exec.CommandContext(t.Context(), "strace", "true").CombinedOutput(); err != nil && os.Getenv("CI") != "true" {
+	if out, err := exec.CommandContext(t.Context(), "strace", "true").CombinedOutput(); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skipf("needs strace: %v: %s", err, out)
 	}
 	dir, err := filepath.EvalSymlinks(t.TempDir())

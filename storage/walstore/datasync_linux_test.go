@@ -29,7 +29,7 @@ func TestAppendsSyncOnlyData(t *testing.T) {
 		}
 		return
 	}
-	if err := exec.CommandContext(t.Context(), "strace", "true").Run(); err != nil && os.Getenv("CI") != "true" {
+	if err := exec.CommandContext(t.Context(), "strace", "true").Run(); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skipf("needs strace: %v", err)
 	}
 	cmd := exec.CommandContext(t.Context(), "strace", "-f", "-y", "-e", "trace=fsync,fdatasync", os.Args[0], "-test.run=^"+t.Name()+"$")

@@ -11,7 +11,7 @@ import (
 
 func TestChart(t *testing.T) {
 	const helm = "bin/tools/helm/bin/helm"
-	if _, err := os.Stat(helm); err != nil && os.Getenv("CI") != "true" {
+	if _, err := os.Stat(helm); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skipf("run make tools-helm: %v", err)
 	}
 	for _, c := range []struct{ describe, version, tag string }{

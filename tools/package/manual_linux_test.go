@@ -9,7 +9,7 @@ import (
 )
 
 func TestManualIsShown(t *testing.T) {
-	if _, err := exec.LookPath("man"); err != nil && os.Getenv("CI") != "true" {
+	if _, err := exec.LookPath("man"); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skipf("it shows the manual (package man-db): %v", err)
 	}
 	page, err := exec.Command("bin/keyval", "__manual").Output()

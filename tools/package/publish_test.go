@@ -83,7 +83,7 @@ func smallRelease(t *testing.T) (dir string) {
 // make publish runs with the real skopeo, helm and gh.
 func TestPublish(t *testing.T) {
 	for _, tool := range []string{"skopeo", "gh", "bin/tools/helm/bin/helm"} {
-		if _, err := exec.LookPath(tool); err != nil && os.Getenv("CI") != "true" {
+		if _, err := exec.LookPath(tool); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 			t.Skipf("it publishes with %s: %v", tool, err)
 		}
 	}

@@ -30,7 +30,7 @@ type root string
 
 func needRoot(t *testing.T) {
 	t.Helper()
-	if os.Getuid() != 0 && os.Getenv("CI") != "true" {
+	if os.Getuid() != 0 && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skip("only root can run programs in a root of their own: sudo make package-check")
 	}
 }

@@ -125,5 +125,5 @@ fuzz: ## run each fuzz target: FUZZTIME=10s
 	@GO='$(GO)' sh tools/scripts/fuzz.sh $(FUZZTIME)
 
 pictures: build ## retake the screenshots in docs/learn and docs/web, in seven minutes: needs Chromium
-	cd apps/keyval/robustness/external/pages && CI=true KEYVAL_DOCS="$$CLONE/docs" KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
+	cd apps/keyval/robustness/external/pages && KEYVAL_TEST_NO_SKIP=1 KEYVAL_DOCS="$$CLONE/docs" KEYVAL_TEST_BINARY="$$CLONE/bin/keyval" \
 		$(GO) test -tags long -count=1 -timeout 30m -v -run '^TestPictures' .

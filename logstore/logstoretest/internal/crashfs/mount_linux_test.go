@@ -27,7 +27,7 @@ func mount(t *testing.T) (attach func(*crashfs.Disk) string) {
 		err = m.AllowOwnAccess()
 	}
 	if err != nil {
-		if os.Getenv("CI") == "true" {
+		if os.Getenv("KEYVAL_TEST_NO_SKIP") != "" {
 			t.Fatal("without FUSE, all crash tests are skipped: ", err)
 		}
 		t.Skip(err)

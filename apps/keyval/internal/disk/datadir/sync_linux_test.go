@@ -22,7 +22,7 @@ func TestSwitchSyncsInOrder(t *testing.T) {
 		mustDo(t, d.Switch(m))
 		return
 	}
-	if out, err := exec.CommandContext(t.Context(), "strace", "true").CombinedOutput(); err != nil && os.Getenv("CI") != "true" {
+	if out, err := exec.CommandContext(t.Context(), "strace", "true").CombinedOutput(); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skipf("needs strace: %v: %s", err, out)
 	}
 	d := withLog(t)

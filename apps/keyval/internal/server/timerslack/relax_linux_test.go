@@ -18,7 +18,7 @@ import (
 func TestRelax(t *testing.T) {
 	for _, cgo := range []string{"0", "1"} {
 		t.Run("CGO_ENABLED="+cgo, func(t *testing.T) {
-			if _, err := exec.LookPath("cc"); cgo == "1" && err != nil && os.Getenv("CI") != "true" {
+			if _, err := exec.LookPath("cc"); cgo == "1" && err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 				t.Skip("no C compiler")
 			}
 			program := filepath.Join(t.TempDir(), "threads")
@@ -45,7 +45,7 @@ func runWithSlack(t *testing.T, program string, slack time.Duration) string {
 		t.Fatal(err)
 	}
 	out, err := exec.Command(program).CombinedOutput()
-	if strings.Contains(string(out), unix.EPERM.Error()) && os.Getenv("CI") != "true" {
+	if strings.Contains(string(out), unix.EPERM.Error()) && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skip("reading the slack of other threads needs CAP_SYS_NICE")
 	}
 	if err != nil {

@@ -28,7 +28,7 @@ type patroniInstall struct {
 	user         *syscall.Credential // nil for the user of the test
 }
 
-// findPatroni finds Debian's Patroni and PostgreSQL. It skips the test without them, except in CI.
+// findPatroni finds Debian's Patroni and PostgreSQL.
 func findPatroni(t *testing.T) patroniInstall {
 	t.Helper()
 	postgres := "postgres"

@@ -52,14 +52,15 @@ func record(t *testing.T, test func(testing.TB)) *recorder {
 	return r
 }
 
-func TestNeedFailsOnlyInCI(t *testing.T) {
-	for ci, fails := range map[string]bool{"true": true, "": false} {
-		t.Setenv("CI", ci)
+func TestNeedFailsOnlyIfSkipsAreForbidden(t *testing.T) {
+	t.Setenv("CI", "true") // as on GitHub, whose machines lack programs and privileges
+	for value, fails := range map[string]bool{"1": true, "": false} {
+		t.Setenv("KEYVAL_TEST_NO_SKIP", value)
 		if r := record(t, func(t testing.TB) { NeedTool(t, "no/such/program") }); r.failed != fails || r.skipped == fails {
-			t.Errorf("CI=%s: got failed %t and skipped %t", ci, r.failed, r.skipped)
+			t.Errorf("KEYVAL_TEST_NO_SKIP=%s: got failed %t and skipped %t", value, r.failed, r.skipped)
 		}
 		if r := record(t, func(t testing.TB) { NeedProgram(t, os.Args[0]) }); r.failed || r.skipped {
-			t.Errorf("CI=%s: a program that exists is reported as missing", ci)
+			t.Errorf("KEYVAL_TEST_NO_SKIP=%s: a program that exists is reported as missing", value)
 		}
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"testing"
 )
 
-// Need skips the test if err, the result of looking for what it needs, is not nil. With CI=true it
-// fails the test instead.
+// Need skips the test if err, the result of looking for what it needs, is not nil. If
+// KEYVAL_TEST_NO_SKIP is set, as in .ci/run, it fails the test instead.
 func Need(t testing.TB, what string, err error) {
 	t.Helper()
 	if err == nil {
 		return
 	}
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("KEYVAL_TEST_NO_SKIP") != "" {
 		t.Fatalf("needs %s: %v", what, err)
 	}
 	t.Skipf("needs %s: %v", what, err)
