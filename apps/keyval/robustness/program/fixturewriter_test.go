@@ -236,6 +236,20 @@ func (f *fixture) use(round string) {
 	if f.Format >= 9 {
 		keyval("quota set @/ 1MiB")
 	}
+	if f.Format >= 12 {
+		var mistake struct{ Revision uint64 }
+		send(http.MethodPut, "/key/"+round+"/a", "4", &mistake)
+		keyval(fmt.Sprint("revert -change ", mistake.Revision))
+		var lines strings.Builder
+		for i := range 250 { // more than max_operations, so that it takes a bulk transaction
+			fmt.Fprintf(&lines, "K%d=%[1]d\n", i)
+		}
+		file := filepath.Join(f.t.TempDir(), "bulk.env")
+		if err := os.WriteFile(file, []byte(lines.String()), 0o600); err != nil {
+			f.t.Fatal(err)
+		}
+		f.ask("import", "-prefix", round+"/bulk/", file)
+	}
 }
 
 // record asks the release for all that it holds.

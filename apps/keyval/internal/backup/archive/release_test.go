@@ -42,7 +42,7 @@ func (r releasedArchive) check(t *testing.T) {
 }
 
 func TestArchivesOfEarlierReleases(t *testing.T) {
-	for _, name := range []string{"31fbb36b"} {
+	for _, name := range []string{"31fbb36b", "9748e300"} {
 		t.Run(name, func(t *testing.T) {
 			var r releasedArchive
 			must(0, json.Unmarshal(must(os.ReadFile(filepath.Join("testdata", name+".json"))), &r))
