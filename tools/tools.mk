@@ -52,7 +52,7 @@ pin-check: ## check that the pin of HEAD is current, and go install and go get f
 	cd tools && GOWORK=off $(MODULES) install
 
 # The last release.
-RELEASED ?= 514f6b48
+RELEASED ?= 9748e300
 
 promises: tools-promises ## check that what the last release's manual shows still works
 	@sh tools/scripts/promises.sh '$(GO)' "$$CLONE/bin/tools/promises" $(RELEASED)
