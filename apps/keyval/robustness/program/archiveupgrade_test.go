@@ -20,7 +20,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// The last release holds an old format, and then all nodes restart with the current program. The archive's one
+// An earlier release holds an old format, and then all nodes restart with the current program. The archive's one
 // timeline reproduces the checksums in that format, and those after the cluster has changed it.
 func TestArchiveAcrossUpgrade(t *testing.T) {
 	t.Parallel()
@@ -34,7 +34,7 @@ func TestArchiveAcrossUpgrade(t *testing.T) {
 
 func testArchiveAcrossUpgrade(t *testing.T, c *fixture) {
 	for _, n := range c.nodes {
-		n.program = buildRelease(t, lastRelease) // it can still hold that format
+		n.program = buildRelease(t, oldRelease)
 	}
 	holder := c.nodes[2]
 	holder.env = []string{fmt.Sprint("KEYVAL_MAX_FORMAT=", c.Format)}

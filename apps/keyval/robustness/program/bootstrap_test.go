@@ -87,7 +87,7 @@ func TestBootstrapReportsMissingNodes(t *testing.T) {
 func TestFoundingSettings(t *testing.T) {
 	t.Parallel()
 	const configured, unchanged = `"quota_bytes":1073741824`, `"quota_bytes":4294967296`
-	// The last release founds a cluster without settings, like a founder that is killed before it sets them.
+	// The old release founds a cluster without settings, like a founder that is killed before it sets them.
 	for _, test := range []struct {
 		name, release     string
 		interrupted, used bool
@@ -95,9 +95,9 @@ func TestFoundingSettings(t *testing.T) {
 		hides             bool
 	}{
 		{name: "new", quota: configured, hides: true},
-		{name: "existing and empty", release: lastRelease, quota: unchanged},
-		{name: "interrupted", release: lastRelease, interrupted: true, quota: configured, hides: true},
-		{name: "in use", release: lastRelease, interrupted: true, used: true, quota: unchanged},
+		{name: "existing and empty", release: oldRelease, quota: unchanged},
+		{name: "interrupted", release: oldRelease, interrupted: true, quota: configured, hides: true},
+		{name: "in use", release: oldRelease, interrupted: true, used: true, quota: unchanged},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()

@@ -110,12 +110,12 @@ func TestMaxFormatAfterUpgrade(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 2, fast...)
 	o.awaitFormat(command.Version)
-	joined := o.node(fmt.Sprint("-max-format=", releases[lastRelease]))
+	joined := o.node(fmt.Sprint("-max-format=", releases[oldRelease]))
 	joined.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
 	o.members(o.nodes...)
 	moved := o.nodes[1]
 	kill9(moved)
-	moved.env, moved.raddr = []string{holdFormatOf(lastRelease)}, freeAddr(t)
+	moved.env, moved.raddr = []string{holdFormatOf(oldRelease)}, freeAddr(t)
 	moved.start()
 	o.members(o.nodes...)
 	for _, n := range []*node{joined, moved} {
@@ -160,13 +160,13 @@ func TestMaxFormatBelowOldestWritten(t *testing.T) {
 	}
 }
 
-// The last release can hold an older format. A current node neither joins such a cluster nor stays in it,
-// and the last release starts on its directory again. Once all nodes have stopped, two of three upgrade it.
+// An earlier release can hold an older format. A current node neither joins such a cluster nor stays in it,
+// and that release starts on its directory again. Once all nodes have stopped, two of three upgrade it.
 func TestClusterOfOldFormat(t *testing.T) {
 	t.Parallel()
 	const old = command.OldestWritten - 1
 	c := newCluster(t, "", fast...)
-	c.program = buildRelease(t, lastRelease)
+	c.program = buildRelease(t, oldRelease)
 	first := c.found(fmt.Sprint("-max-format=", old))
 	c.join(first)
 	c.join(first)

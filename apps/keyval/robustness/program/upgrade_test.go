@@ -18,10 +18,14 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-const lastRelease = "514f6b48"
+const (
+	lastRelease = "9748e300"
+	oldRelease  = "514f6b48" // the last one that can write a format below command.OldestWritten
+)
 
-// releases has the format of each release that the tests build and run. Fixtures stand for older ones.
-var releases = map[string]uint32{"31fbb36b": 11, lastRelease: 11}
+// releases has the releases that the tests build and run: the last one of each format that a cluster can
+// hold. Fixtures stand for the others.
+var releases = map[string]uint32{oldRelease: 11, lastRelease: 12}
 
 // forReleases runs test in parallel for each release.
 func forReleases(t *testing.T, test func(t *testing.T, release string)) {
