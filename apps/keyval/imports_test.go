@@ -55,3 +55,16 @@ func TestImportsRunOneWay(t *testing.T) {
 		}
 	}
 }
+
+// These libraries are part of what keyval is, and the README names them.
+func TestLinksChosenLibraries(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"hashicorp/raft", "hashicorp/raft-boltdb/v2", "hashicorp/raft-wal", "cockroachdb/pebble/v2", "urfave/cli/v2"} {
+		if !slices.Contains(strings.Fields(string(out)), "github.com/"+name) {
+			t.Errorf("the program does not link %s", name)
+		}
+	}
+}

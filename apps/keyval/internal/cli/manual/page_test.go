@@ -1,12 +1,12 @@
 package manual_test
 
 import (
-	"context"
-	"slices"
-	"strings"
 	"testing"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/cliapp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/manual"
 )
 
@@ -19,10 +19,10 @@ keyval \- a replicated key\-value store
 .PP
 keyval keeps keys.
 .PP
-\fBNodes:\fR
+\fBKeys:\fR
 .TP
-\fBkeyval [flags] DIR\fR
-run a node whose data is in DIR
+\fBkeyval get KEY\fR
+print a value
 .PP
 Exit codes: 0 done, 1 failed.
 .SH COMMANDS
@@ -38,41 +38,46 @@ keyval get [flags] KEY
 .fi
 .RE
 .PP
-\&.profile\en stays as it is.
+\&.profile\en is not changed.
+.TP
+\fBraw\fR
+only the value
+.PP
+\fBExamples:\fR
+.PP
+.RS 4
+.nf
+keyval get a
+
+keyval get b
+.fi
+.RE
 .PP
 \fBFlags:\fR
 .TP
 \fB\-o FORMAT\fR
 how to print it
-.SS keyval put
-.PP
-keyval put: store a value.
 .SH COMMON FLAGS
 Commands that connect to a cluster also accept these flags.
+.PP
+\fBFlags:\fR
 .TP
 \fB\-timeout TIME\fR
 how long to try (default: 10s)
 `
 
 func TestPage(t *testing.T) {
-	const exitCodes = "Exit codes: 0 done,\n1 failed."
-	timeout := &cmdline.Setting{Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to try", Default: "10s"}
-	get := &cmdline.Command{
-		Name: "get", Args: "KEY", Summary: "print a value", About: cmdline.Prose(`.profile\n stays as it is.`), Footer: exitCodes,
-		Flags: []*cmdline.Setting{{Name: "o", Arg: "FORMAT", NoEnv: true, Usage: "how to print it"}, timeout},
+	timeout := cmdline.Setting{Name: "timeout", Arg: "TIME", NoEnv: true, Usage: "how long to try", Default: "10s"}
+	hidden := timeout
+	hidden.Hidden = true
+	get := &cli.Command{
+		Name: "get", ArgsUsage: "KEY", Usage: "print a value", Category: "Keys", Action: func(*cli.Context) error { return nil },
+		Description: ".profile\\n is not\nchanged.\n\n  raw\tonly the value\n\nExamples:\n  keyval get a\n\n  keyval get b\n",
+		Flags:       []cli.Flag{&cmdline.Setting{Name: "o", Arg: "FORMAT", NoEnv: true, Usage: "how to print it"}, &hidden},
 	}
-	get.Run = func(context.Context, *cmdline.Call) error { return nil }
-	put := &cmdline.Command{Name: "put", Subcommands: []*cmdline.Command{{Name: "put twice"}}, Layout: func() cmdline.Help {
-		return append(cmdline.Prose("keyval put: store a value."), cmdline.FlagSection("Flags", []*cmdline.Setting{timeout})...)
-	}}
-	page := manual.Page{Version: "v1.0.0-rc", Program: &cmdline.Command{Subcommands: []*cmdline.Command{get, put}, Layout: func() cmdline.Help {
-		node := cmdline.Item{Tag: "keyval [flags] DIR", Text: "run a node\nwhose data is in DIR"}
-		return slices.Concat(cmdline.Prose("keyval keeps keys."), cmdline.Section("Nodes", cmdline.List(cmdline.CommandColumn, node)), cmdline.Prose(exitCodes))
-	}}}
-	got, wanted := strings.Split(page.Roff(), "\n"), strings.Split(want, "\n")
-	for i := range max(len(got), len(wanted)) {
-		if i >= len(got) || i >= len(wanted) || got[i] != wanted[i] {
-			t.Fatalf("line %d: got\n%s\nwant\n%s", i+1, strings.Join(got[min(i, len(got)):], "\n"), strings.Join(wanted[min(i, len(wanted)):], "\n"))
-		}
+	program := &cli.Command{Usage: "keyval keeps keys.", Description: "Exit codes: 0 done,\n1 failed.", Subcommands: []*cli.Command{get}}
+	page := manual.Page{Version: "v1.0.0-rc", Program: cliapp.Prepare(program), Common: &cli.Command{Flags: []cli.Flag{&timeout}}}
+	if got := page.Roff(); got != want {
+		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
