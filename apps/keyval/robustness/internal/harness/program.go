@@ -63,7 +63,11 @@ func ManyAtOnce() error {
 	if given {
 		return nil
 	}
-	return flag.Set("test.parallel", strconv.Itoa(min(max(4, runtime.GOMAXPROCS(0)), 8)))
+	least := 6
+	if Race { // which leaves less idle time
+		least = 4
+	}
+	return flag.Set("test.parallel", strconv.Itoa(min(max(least, runtime.GOMAXPROCS(0)), 8)))
 }
 
 // Program returns the path of keyval: a copy of the file that KEYVAL_TEST_BINARY names, or else a
