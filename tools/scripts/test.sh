@@ -45,30 +45,46 @@ packages() {
 
 # untracked prints the files whose results the test cache must not keep, because it does not notice
 # changes to programs, or to files outside a test's module. These are the files in robustness, and
-# those that name a parent directory or run the go command for more than a dependency's version.
+# those that name a parent directory build a program, or run the go command for more than a
+# dependency's version.
 untracked() {
 	printf '%s\n' "$@" | grep '^\./apps/keyval/robustness/'
-	grep -E '(\(|= )"\.\./|"go", ' /dev/null "$@" | grep -vF '"list", "-m"' | cut -d : -f 1
+	grep -E '(\(|= )"\.\./|"go", |fleet\.Build\(' /dev/null "$@" | grep -vF '"list", "-m"' | cut -d : -f 1
 }
 
-run() { # 'PACKAGES' [FLAG...]
+# selection prints the flags that select the long tests of the packages. They are selected by name, so
+# that no quick test runs twice. The names are part of the test cache's key, so it lists no others.
+selection() {
+	printf '%s -run=^(%s)$' $tags "$(
+		for package; do printf '%s\n' $tests | grep "^$package/[^/]*\$"; done |
+			xargs grep -hoE '^func (Test|Example|Fuzz)[A-Za-z0-9_]*' | cut -c6- | sort -u | paste -sd '|' -
+	)"
+}
+
+go_test() { # 'PACKAGES' [FLAG...]
 	[ -n "$1" ] || return 0
 	(
-		list=$1 race=
+		list=$1
 		shift
-		[ "${1-}" != -race ] || race=-race
-		if [ -n "$race" ] && [ "${CGO_ENABLED-}" = 0 ]; then
-			# The race detector needs cgo. Programs that the tests build do not.
-			export CGO_ENABLED=1
-			set -- -exec 'env CGO_ENABLED=0' "$@"
-		fi
+		[ "$level" = quick ] || set -- $(selection $list) "$@"
+		[ -z "$race" ] || export CGO_ENABLED=1
 		if [ -z "${KEYVAL_TEST_BINARY-}" ] && printf '%s\n' $list | grep -q '^\./apps/keyval/robustness/'; then
 			export KEYVAL_TEST_BINARY="$tmp/keyval"
 			"$go" build $race -o "$tmp/keyval" ./apps/keyval || exit
 		fi
 		# make lint runs go vet, which here would analyze every dependency again.
-		exec "$go" test -json -vet=off -timeout=60m "$@" $list
+		exec "$go" test -json -vet=off -timeout=60m -p=$at_once $race "$@" $list
 	) || failed=1
+}
+
+# run tests the packages, and lets the test cache skip those that it can track.
+run() { # 'PACKAGES' [FLAG...]
+	tracked=$(echo "$1" | grep -vxFf "$tmp/untracked") others=$(echo "$1" | grep -xFf "$tmp/untracked")
+	shift
+	go_test "$tracked" "$@"
+	# The race detector needs cgo, but programs that the tests build do not. -exec disables the cache.
+	[ -z "$race" ] || [ "${CGO_ENABLED-}" != 0 ] || set -- -exec 'env CGO_ENABLED=0' "$@"
+	go_test "$others" -count=1 "$@"
 }
 
 # go test would also compile the packages without tests of this level.
@@ -76,29 +92,26 @@ tags=
 [ "$level" = quick ] || tags=-tags=long
 files=$("$go" list -find $tags -f '{{range .TestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}' $patterns) || exit
 files=$(printf '%s\n' $files | sed 's|^github.com/forkbikash/keyval/|./|')
+packages $(untracked $files) >"$tmp/untracked"
 [ "$level" = quick ] || files=$(grep -lw '^//go:build .*long' /dev/null $files)
 tests=$(grep -lE '^func (Test|Example|Fuzz)' /dev/null $files) || {
 	echo "$patterns has no $level tests" >&2
 	exit 0
 }
 all=$(packages $tests)
-if [ "$level" = long ]; then
-	# They are selected by name, so that no quick test runs twice.
-	names=$(grep -hoE '^func (Test|Example|Fuzz)[A-Za-z0-9_]*' $tests | cut -c6- | sort -u | paste -sd '|' -)
-	set -- $tags -run="^($names)\$" "$@"
-fi
+
+# The tests wait for much of their time, so more packages run at once than there are processors. The
+# race detector leaves less idle time, and the long tests run several clusters in each package.
+extra=3
+[ "$level" = quick ] && [ -z "${RACE-}" ] || extra=1
+at_once=$(($(getconf _NPROCESSORS_ONLN) + extra))
 
 if [ -n "${RACE-}" ]; then
-	run "$(echo "$all" | grep -vE "$raceless")" -race -count=1 "$@"
-	[ "$level" = long ] || run "$(echo "$all" | grep -x ./core/fsm)" -race -count=1 -run="$concurrent" "$@"
-	run "$(echo "$all" | grep -E "$raceless")" -count=1 "$@"
-elif [ "$level" = long ]; then
-	run "$all" -count=1 "$@"
-else
-	# The quick tests wait for much of their time, so more packages run at once than there are processors.
-	set -- -p=$(($(getconf _NPROCESSORS_ONLN) + 3)) "$@"
-	packages $(untracked $files) >"$tmp/uncached"
-	run "$(echo "$all" | grep -vxFf "$tmp/uncached")" "$@"
-	run "$(echo "$all" | grep -xFf "$tmp/uncached")" -count=1 "$@"
+	race=-race
+	run "$(echo "$all" | grep -vE "$raceless")" "$@"
+	[ "$level" = long ] || run "$(echo "$all" | grep -x ./core/fsm)" -run="$concurrent" "$@"
+	all=$(echo "$all" | grep -E "$raceless")
 fi
+race=
+run "$all" "$@"
 exit $failed

@@ -1,4 +1,6 @@
-package storage_test
+// These tests run the go command, so their results cannot be cached. In the module's own package, they
+// would make its slow tests run every time.
+package internal_test
 
 import (
 	"os/exec"
@@ -31,7 +33,7 @@ func within(path, root string) bool {
 
 // A log store works in any program that is built on hashicorp/raft.
 func TestImportsOfKeyval(t *testing.T) {
-	for p, deps := range dependencies(t, "-test", "./...") {
+	for p, deps := range dependencies(t, "-test", "../...") {
 		for _, dep := range deps {
 			if strings.HasPrefix(dep, keyval) && !strings.HasPrefix(dep, keyval+"storage") && !within(dep, keyval+"logstore") {
 				t.Errorf("%s depends on %s", p, dep)
@@ -48,7 +50,7 @@ func TestImportsOneEngine(t *testing.T) {
 		"github.com/hashicorp/raft-wal":    {"walstore"},
 		"go.etcd.io/bbolt":                 {"boltstore", "walstore", "internal/boltfile"}, // raft-wal keeps its metadata in it
 	}
-	for p, deps := range dependencies(t, "./...") {
+	for p, deps := range dependencies(t, "../...") {
 		for _, dep := range deps {
 			for engine, stores := range engines {
 				if !within(dep, engine) {
