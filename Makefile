@@ -51,8 +51,8 @@ test-long: tools-test tools-etcd tools-etcdctl ## run the tests that make test l
 	@KEYVAL_TEST_ETCD="$${KEYVAL_TEST_ETCD:-$$CLONE/bin/tools/etcd/server}" KEYVAL_TEST_ETCD_TOOLS="$$CLONE/bin/tools/etcdctl" \
 		$(TESTS) long '$(or $(PKG),work)' $(TESTFLAGS)
 
-test-all: ### run all tests, including those that need root, Chromium, FUSE and other programs
-	@$(MAKE) -k test test-long
+test-all: ### run all tests, also those that CI leaves out: needs root, Chromium, FUSE and other programs
+	@$(MAKE) -k test test-long package-check
 
 race: ### run the quick tests with the race detector
 	@$(MAKE) test RACE=1

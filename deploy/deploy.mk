@@ -38,7 +38,7 @@ test-packages: tools-debian tools-deploy
 
 package-check: test-packages tools-helm ## test the packages under systemd, the images, the Compose file and publishing: needs root and mmdebstrap
 	cd tools/package && VERSION='$(VERSION)' SOURCE_DATE_EPOCH='$(SOURCE_DATE_EPOCH)' GOWORK=off $(GO) test -vet=off -count=1 -v .
-	$(SYSTEMD_TESTS) -run '^Test(Package|Production|Compose)$$'
+	$(SYSTEMD_TESTS) -run '^Test(Package|Production|Compose)$$' $(TESTFLAGS)
 	bin/tools/deploy/bin/actionlint
 
 old-packages:

@@ -15,6 +15,7 @@ import (
 
 // Compose reads the file, and machines stand in for its containers, so that no Docker engine is needed.
 func TestCompose(t *testing.T) {
+	harness.SkipInCI(t)
 	s := bootInstalled(t, 4)
 	var stderr strings.Builder
 	cmd := exec.Command(harness.NeedTool(t, "deploy/bin/docker-compose"), "config", "--format", "json")

@@ -5,9 +5,14 @@ package walkthrough
 import (
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
-func TestProduction(t *testing.T) { bootInstalled(t, 4).buildProduction() }
+func TestProduction(t *testing.T) {
+	harness.SkipInCI(t)
+	bootInstalled(t, 4).buildProduction()
+}
 
 // buildProduction follows the production page, and sets up the nightly backup.
 func (s *session) buildProduction() {

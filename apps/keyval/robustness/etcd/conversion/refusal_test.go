@@ -41,6 +41,7 @@ func (c *cluster) wantProblem(keyval string, m *member, want string, args ...str
 
 // With one member lost, only the newer of the others can continue alone.
 func TestForceOnOlderMember(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	keyval, c := harness.Program(t), newCluster(t, newest(t), 1)
 	older, newer, lost := c.members[0], c.members[1], c.members[2]
@@ -78,6 +79,7 @@ func TestForceOnOlderMember(t *testing.T) {
 
 // A member that has been converted may have newer writes, even if it has lost its quorum.
 func TestForceBesideConvertedMember(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	keyval, c := harness.Program(t), newCluster(t, newest(t), 1)
 	late, converted, lost := c.members[0], c.members[1], c.members[2]
@@ -105,6 +107,7 @@ func TestForceBesideConvertedMember(t *testing.T) {
 
 // etcd runs with an outdated peer URL in its flags, at which the converted member would be unreachable.
 func TestFlagsOfAnotherMember(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	keyval, c := harness.Program(t), newCluster(t, newest(t), 1)
 	m, other := c.members[0], c.members[1]
@@ -132,6 +135,7 @@ func TestFlagsOfAnotherMember(t *testing.T) {
 
 // A member whose keys differ does not found the cluster, although it has the newest log.
 func TestDivergedMember(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	keyval, c := harness.Program(t), newCluster(t, newest(t), 1)
 	first, second, diverged := c.members[0], c.members[1], c.members[2]

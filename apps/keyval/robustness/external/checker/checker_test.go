@@ -129,6 +129,7 @@ func count(outcome string) error {
 
 // The checker notices each bug of a proxy, and nothing behind a proxy without one.
 func TestControls(t *testing.T) {
+	harness.SkipInCI(t)
 	const attempts = 10
 	for _, c := range []struct {
 		name     string

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // TestLeaderKilled runs etcdctl and clients of etcd's concurrency package while leaders are
@@ -22,6 +23,7 @@ import (
 // acknowledged write is lost, and watches deliver every change once. KEYVAL_TEST_MATRIX=full
 // tests every log store instead of one.
 func TestLeaderKilled(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	stores, err := fleet.DurableLogStores(t.Context(), filepath.Join(programs, "keyval"))
 	if err != nil {

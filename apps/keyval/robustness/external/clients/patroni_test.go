@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // Patroni's settings, in seconds. A primary demotes itself if it cannot reach the store for
@@ -29,6 +31,7 @@ const leaderLock = "/service/test/leader"
 // leader is killed, and the standby must take over when the primary is killed.
 // KEYVAL_TEST_MATRIX=full kills three leaders, and watches the primary for a whole ttl after each.
 func TestPatroniFailover(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	installed := findPatroni(t)
 	kills, renewals := 1, 3

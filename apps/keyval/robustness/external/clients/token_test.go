@@ -19,6 +19,7 @@ import (
 
 // A token expires without use at every member. The Go client then logs in again, and its watch continues.
 func TestAuthTokenTTL(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	t.Run("keyval", func(t *testing.T) { testAuthTokenTTL(t, keyval()) })
 	t.Run("etcd", func(t *testing.T) { testAuthTokenTTL(t, harness.NeedEtcd(t)) })

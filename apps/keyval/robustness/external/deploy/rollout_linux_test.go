@@ -52,6 +52,7 @@ func TestOpenCluster(t *testing.T) {
 
 // The commands in docs/kubernetes.md work as described.
 func TestPage(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	harness.NeedProgram(t, "age")
 	c := newCluster(t, read(t, "testdata/metrics"))
@@ -117,6 +118,7 @@ func TestPage(t *testing.T) {
 
 // The runbooks still work once the secret of the installation no longer does.
 func TestPageAfterRotation(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	c := newCluster(t, read(t, "secured"))
 	r := &reader{c: c, dir: t.TempDir()}

@@ -28,6 +28,7 @@ import (
 // TestKubeadm lets kubeadm build a control plane with three members and replace one. Then it takes a
 // backup and restores it, as docs/etcd.md describes.
 func TestKubeadm(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	c := startKubeadm(t, keyvalImage)
 	first, replaced := c.machines[0], c.machines[2]

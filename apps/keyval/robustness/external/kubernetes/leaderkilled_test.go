@@ -28,6 +28,7 @@ const patience = harness.Patience
 // Lists use RangeStream and run during the writes. The test is not parallel, because it reads the
 // process's metrics.
 func TestLeaderKilled(t *testing.T) {
+	harness.SkipInCI(t)
 	stores, err := fleet.DurableLogStores(t.Context(), program)
 	if err != nil {
 		t.Fatal(err)

@@ -37,6 +37,7 @@ const (
 
 // A client creates custom resources as fast as it can. Only they are refused, and keyval names them.
 func TestRunaway(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	bin := kubernetesPrograms(t)
 	c, _ := startRelayed(t)

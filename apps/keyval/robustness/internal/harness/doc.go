@@ -5,6 +5,7 @@
 //   - A child gets none of the caller's settings, and dies with its test: see [Start].
 //   - No test asserts on time. It calls [Await], whose limit only a hang reaches.
 //   - A test that lacks a program or a privilege is skipped, but fails in .ci/run: see [Need].
+//   - CI runs one short test with each third-party program. The others call [SkipInCI].
 //   - A failed test logs the ends of its nodes' logs, and keeps them: see [Dir].
 //   - A cluster is started with keyval's flags by [StartCluster], or with etcd's by [NewEtcdCluster].
 package harness

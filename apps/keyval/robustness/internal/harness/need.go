@@ -24,6 +24,16 @@ func Need(t testing.TB, what string, err error) {
 	t.Skipf("needs %s: %v", what, err)
 }
 
+// SkipInCI skips the test under -short, which .ci/run passes to the long tests. It is for a slow test
+// whose subject keeps a shorter one, such as another test with the same third-party program. The
+// summary of .ci/run finds these tests by the message.
+func SkipInCI(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left to make test-all")
+	}
+}
+
 // NeedRoot is [Need] for root's privileges.
 func NeedRoot(t testing.TB) {
 	t.Helper()
