@@ -13,7 +13,7 @@ set -uf
 if [ "$1" != events ]; then
 	exec bin/tools/test/gotestsum --format pkgname --format-hide-empty-pkg --jsonfile "bin/test-$1.json" --raw-command -- sh "$0" events "$@"
 fi
-level=$2 patterns='' go=${GO:-go}
+level=$2 patterns='' go=${GO:-go} cgo=${CGO_ENABLED-}
 for p in $3; do # a directory needs no ./
 	[ "$p" != "${p#[./]}" ] || [ ! -d "${p%/...}" ] || p=./$p
 	patterns="${patterns:+$patterns }$p"
@@ -83,7 +83,7 @@ run() { # 'PACKAGES' [FLAG...]
 	shift
 	go_test "$tracked" "$@"
 	# The race detector needs cgo, but programs that the tests build do not. -exec disables the cache.
-	[ -z "$race" ] || [ "${CGO_ENABLED-}" != 0 ] || set -- -exec 'env CGO_ENABLED=0' "$@"
+	[ -z "$race" ] || [ "$cgo" != 0 ] || set -- -exec 'env CGO_ENABLED=0' "$@"
 	go_test "$others" -count=1 "$@"
 }
 
