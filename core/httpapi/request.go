@@ -338,6 +338,8 @@ func jsonFailure(err error) error {
 		return badRequest(codeMalformedJSON, "malformed JSON at byte %d: %s", syntax.Offset, syntax.Reason)
 	case errors.As(err, &duplicate):
 		return badRequest(codeDuplicateField, "duplicate field %s: send it once", quote(duplicate.Name))
+	case errors.As(err, new(*jsoncheck.NestingError)):
+		return tooLarge(codeTooManyOperations, "%v", err)
 	case errors.Is(err, jsoncheck.ErrTooManyFields):
 		return badRequest(codeUnknownField, "an object has more fields than this call accepts")
 	}

@@ -136,6 +136,25 @@ func TestBadTxns(t *testing.T) {
 	})
 }
 
+// nestedTxn returns transactions that are nested to some depth, with an operation in the innermost.
+func nestedTxn(depth int, operation string) string {
+	return strings.Repeat(`{"success":[{"op":"txn","txn":`, depth-1) + `{"success":[` + operation + `]}` + strings.Repeat(`}]}`, depth-1)
+}
+
+func TestTxnNestedTooDeeplyNamesTheLimit(t *testing.T) {
+	const get = `{"op":"get","key":"a"}`
+	h := New(newStateNode(), Options{})
+	if w := call(h, "POST", "/txn", nestedTxn(5, get)); w.Code != 200 {
+		t.Errorf("at the limit: got %d %s", w.Code, w.Body)
+	}
+	for _, body := range []string{nestedTxn(6, get), nestedTxn(17, get), nestedTxn(200, get), strings.ReplaceAll(nestedTxn(6, get), `"txn":`, `"Txn":`)} {
+		w := call(h, "POST", "/txn", body)
+		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 413, codeTooManyOperations); !strings.Contains(p.Detail, "at most 5 deep") {
+			t.Errorf("%.200s: got %q, want the limit", body, p.Detail)
+		}
+	}
+}
+
 // Whatever a client of the wire types sends is decoded as intended, and decoding yields only valid
 // text and known operations.
 func FuzzTxn(f *testing.F) {

@@ -13,8 +13,9 @@ import (
 
 // No request of the HTTP API needs more.
 const (
-	maxDepth  = 16
-	maxFields = 16
+	maxTxnDepth = 5                 // counting the outermost transaction
+	maxDepth    = 3*maxTxnDepth + 1 // a transaction is an object with lists of objects
+	maxFields   = 16
 )
 
 // Check returns an error unless text is exactly one valid JSON value, within the limits for a request.
@@ -28,7 +29,10 @@ func Check(text []byte) error {
 
 func checkValue(d *jsontext.Decoder) error {
 	if d.StackDepth() == maxDepth {
-		return &SyntaxError{int(d.InputOffset()), "the values are nested too deeply"}
+		if strings.Count(strings.ToLower(string(d.StackPointer())), "/txn/") == maxTxnDepth {
+			return &NestingError{int(d.InputOffset())}
+		}
+		return &SyntaxError{int(d.InputOffset()), fmt.Sprintf("the values are nested too deeply: the limit is %d levels", maxDepth)}
 	}
 	begin, err := d.ReadToken()
 	kind := begin.Kind()
@@ -189,12 +193,24 @@ func (e *DuplicateError) Error() string {
 	return "duplicate field " + strconv.Quote(e.Name)
 }
 
+// A NestingError describes a transaction that is nested too deeply.
+type NestingError struct {
+	Offset int // within the first transaction beyond the limit
+}
+
+func (*NestingError) Error() string {
+	return fmt.Sprintf("transactions can be nested at most %d deep, counting the outermost: combine their comparisons", maxTxnDepth)
+}
+
 // LineOf returns the line, counted from 1, that an error of this package refers to. It returns
 // 1 if the error has no position.
 func LineOf(text []byte, err error) int {
 	var syntax *SyntaxError
 	var duplicate *DuplicateError
+	var nesting *NestingError
 	switch {
+	case errors.As(err, &nesting):
+		return Line(text, nesting.Offset)
 	case errors.As(err, &syntax):
 		return Line(text, syntax.Offset)
 	case errors.As(err, &duplicate):

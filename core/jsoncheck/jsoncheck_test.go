@@ -39,6 +39,10 @@ func TestCheckRefuses(t *testing.T) {
 	} else if line := jsoncheck.LineOf([]byte("[{\"key\":\"1\",\n \"KEY\":\"2\"}]"), err); line != 2 {
 		t.Errorf("it is in line %d, want 2", line)
 	}
+	deep := []byte(strings.Repeat(`{"success":[{"op":"txn","txn":`+"\n", 5) + `{"success":[`)
+	if err := jsoncheck.Check(deep); !errors.As(err, new(*jsoncheck.NestingError)) || jsoncheck.LineOf(deep, err) != 6 {
+		t.Errorf("got %v in line %d, want an error about nesting in line 6", err, jsoncheck.LineOf(deep, err))
+	}
 	many := "{"
 	for c := 'a'; c <= 'z'; c++ {
 		many += `"` + string(c) + `":1,`
