@@ -325,12 +325,18 @@ func (o *Operation) set(j *jsonOperation) error {
 		o.Value = []byte(*j.Value)
 	}
 	if j.ranged() && o.Key+o.Prefix+o.To == "" {
+		if o.Op == OpDeleteRange { // variables that were not set must not delete everything
+			return errNoBounds
+		}
 		o.Key = "\x00"
 	}
 	return nil
 }
 
-var errRange = errors.New("delete_range takes either prefix (not empty) or key and to (may be empty); so does get_range")
+var (
+	errRange    = errors.New("delete_range takes either prefix (not empty) or key and to (one may be empty); so does get_range")
+	errNoBounds = errors.New(`key and to are both empty, so delete_range would delete all keys: give a bound, or for all keys set key to "\u0000"`)
+)
 
 func (j *jsonOperation) ranged() bool { return j.Op == OpDeleteRange || j.Op == OpGetRange }
 

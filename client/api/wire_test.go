@@ -82,6 +82,8 @@ func TestRefusedSteps(t *testing.T) {
 		`{"success":[{"op":"get","key":"a","txn":{}}]}`:                                         "takes no txn",
 		`{"failure":[{"op":"delete_range"}]}`:                                                   "either prefix",
 		`{"failure":[{"op":"delete_range","prefix":""}]}`:                                       "not empty",
+		`{"failure":[{"op":"delete_range","key":"","to":""}]}`:                                  "both empty",
+		`{"failure":[{"op":"delete_range","key":"\n","to":"","encoding":"base64"}]}`:            "both empty",
 		`{"failure":[{"op":"delete_range","key":"a"}]}`:                                         "either prefix",
 		`{"failure":[{"op":"delete_range","to":"a"}]}`:                                          "either prefix",
 		`{"failure":[{"op":"delete_range","key":"a","to":"b","prefix":"c"}]}`:                   "either prefix",
@@ -92,7 +94,7 @@ func TestRefusedSteps(t *testing.T) {
 		}
 	}
 	var everything api.TxnRequest
-	if err := json.Unmarshal([]byte(`{"success":[{"op":"delete_range","key":"","to":""}]}`), &everything); err != nil || everything.Success[0].Key != "\x00" {
+	if err := json.Unmarshal([]byte(`{"success":[{"op":"get_range","key":"","to":""}]}`), &everything); err != nil || everything.Success[0].Key != "\x00" {
 		t.Errorf("got %+v, %v, want all keys", everything, err)
 	}
 	for _, o := range []api.Operation{{}, {Op: api.OpDeleteRange}, {Op: api.OpGet, Key: "a", Prefix: "a"}} {

@@ -32,7 +32,7 @@ func TestTxn(t *testing.T) {
 			200, `{"revision":2,"succeeded":true,"results":[{"op":"delete","deleted":1},{"op":"put"},{"op":"get","item":{"key":"Yg==","value":"/w==","create_revision":2,"mod_revision":2,"version":1,"lease":"","encoding":"base64"}},{"op":"get"}]}`, "",
 		},
 		{
-			"POST", "/txn", "", `{` + account + `,"failure":[{"op":"delete_range","prefix":"b"},{"op":"delete_range","key":"","to":""}]}`,
+			"POST", "/txn", "", `{` + account + `,"failure":[{"op":"delete_range","prefix":"b"},{"op":"delete_range","key":"\u0000","to":""}]}`,
 			200, `{"revision":3,"succeeded":false,"results":[{"op":"delete_range","deleted":1},{"op":"delete_range","deleted":0}]}`, "",
 		},
 		{"POST", "/txn", "", `{` + account + `}`, 200, `{"revision":3,"succeeded":false,"results":[]}`, ""},
@@ -112,6 +112,8 @@ func TestBadTxns(t *testing.T) {
 		`{"success":[{"op":"get","key":""}]}`:                                              {400, codeEmptyKey},
 		`{"compare":[{"target":"exists","op":"=","value":true}]}`:                          {400, codeEmptyKey},
 		`{"success":[{"op":"set","key":"a"}]}`:                                             {400, codeInvalidOperation},
+		`{"success":[{"op":"delete_range","key":"","to":""}]}`:                             {400, codeInvalidOperation},
+		nestedTxn(2, `{"op":"delete_range","key":"","to":""}`):                             {400, codeInvalidOperation},
 		`{"success":[{"op":"delete_range","prefix":""}]}`:                                  {400, codeInvalidOperation},
 		`{"compare":[{"key":"a","target":"version","op":"=","value":"1"}]}`:                {400, codeInvalidOperation},
 		`{"success":[{"op":"put","key":"a","value":"1","lease":"-1"}]}`:                    {400, codeInvalidLease},
