@@ -135,6 +135,15 @@ func (h *history) bytes() uint64 {
 	return h.change(h.next-1).bytes - h.bytesBefore
 }
 
+// count returns the number of changes since oldest. A bulk counts once for each key.
+func (h *history) count() int {
+	count := int(h.next - h.floor)
+	for _, b := range h.bulksAfter(h.oldest) {
+		count += b.keys - 1
+	}
+	return count
+}
+
 // sum returns the checksum of the changes since oldest. All bulks must be settled.
 func (h *history) sum() (sum uint64) {
 	if h.next == h.floor {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math/bits"
 	"slices"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -28,7 +29,48 @@ const (
 	// maxLookedBack is how many revisions a transaction's scans can go back in total. A single scan
 	// can go back as far as the history does.
 	maxLookedBack = 1_000_000
+	// maxHistoryPasses is how often a transaction's scans can pass a history of minVisits changes or more.
+	maxHistoryPasses = 4
+	// maxExamined is how many bytes of values a transaction can compare, sort or keep.
+	maxExamined = 128 << 20
+	// freeBytes of each value do not count toward maxExamined. The limit on visits bounds that work.
+	freeBytes = 32
 )
+
+var errExamined = fmt.Errorf("%w: it may compare, sort or keep at most %d MiB of values in total: use fewer or smaller ranges, or split it",
+	ErrAnswerTooLarge, maxExamined>>20)
+
+// examine counts a number of passes over the first bytes of a value, and reports whether the transaction is
+// still within maxExamined. Replicas may pack and sort differently, so it counts the worst case.
+func (s *State) examine(n *txnNeeds, size, passes int) bool {
+	if s.since(version13) {
+		n.examined += int64(max(0, size-freeBytes)) * int64(passes)
+	}
+	return n.examined <= maxExamined
+}
+
+// comparedBytes returns how much of a key's value a comparison may have to read.
+func comparedBytes(c *pb.Compare, rec record) int {
+	operand := len(c.GetValue())
+	if operand == 0 {
+		return 0
+	}
+	size, ordered := rec.fields().value.Len(), c.GetRelation() == pb.Compare_RELATION_LESS || c.GetRelation() == pb.Compare_RELATION_GREATER
+	if !ordered && size != operand {
+		return 0
+	}
+	return min(size, operand)
+}
+
+// sortPasses returns about how often a scan compares each value, or 0 if it does not sort by values. added is
+// the number of keys that the transaction may have added to its range.
+func (s *State) sortPasses(q *pb.Scan, added int) int {
+	by := q.GetSelection()
+	if by.GetOrder() != pb.Selection_ORDER_VALUE {
+		return 0
+	}
+	return 2 * bits.Len64(min(by.GetLimit(), uint64(s.countIn(q)+added)))
+}
 
 // answerLimit is how much a transaction can read.
 type answerLimit struct {
@@ -105,6 +147,9 @@ func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 		if n.back += back; n.back > max(maxLookedBack, back) {
 			return fmt.Errorf("%w: its reads may go back at most %d revisions in total: read old revisions outside of a transaction", ErrAnswerTooLarge, maxLookedBack)
 		}
+		if err := s.checkPastRange(q, n); err != nil {
+			return err
+		}
 	}
 	switch {
 	case q.GetCountOnly():
@@ -113,6 +158,21 @@ func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 		return s.measureScan(q, n)
 	}
 	n.read += s.estimateScan(q, n.mutations)
+	return nil
+}
+
+// checkPastRange counts the work of a scan at a revision. However little it returns, it may have to skip every
+// key that the history has created or deleted. Replicas differ in which of those their indexes hold.
+func (s *State) checkPastRange(q *pb.Scan, n *txnNeeds) error {
+	if !s.since(version13) || (Range{string(q.GetFrom()), string(q.GetTo())}).IsSingle() {
+		return nil
+	}
+	changes := s.history.count()
+	upper := maxHistoryPasses * max(minVisits, changes)
+	if n.passed += changes; n.passed > upper {
+		return fmt.Errorf("%w: while the history has %d changes, it may read at most %d ranges at a revision: read them outside of a transaction",
+			ErrAnswerTooLarge, changes, upper/changes)
+	}
 	return nil
 }
 
@@ -129,13 +189,21 @@ func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 	if q.GetRevision() == 0 {
 		changed = changedIn(Range{string(q.GetFrom()), string(q.GetTo())}, n.mutations)
 	}
+	passes := s.sortPasses(q, len(changed.keys))
 	for key, m := range changed.keys {
 		n.read += size(len(key)+len(m.GetPut()), len(m.GetPut()))
+		s.examine(n, len(m.GetPut()), passes)
 	}
 	upper := s.visitLimit()
 	unchanged := func(yield func(record) bool) {
 		for rec := range s.recordsIn(q) {
-			if n.visited++; n.visited > upper || !changed.has(rec.key()) && !yield(rec) {
+			if n.visited++; n.visited > upper {
+				return
+			}
+			if changed.has(rec.key()) {
+				continue
+			}
+			if passes > 0 && !s.examine(n, rec.fields().value.Len(), passes) || !yield(rec) {
 				return
 			}
 		}
@@ -147,6 +215,9 @@ func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 	}
 	if n.visited > upper {
 		return fmt.Errorf("%w: its reads may examine at most %d keys in total: sort or filter fewer or smaller ranges", ErrAnswerTooLarge, upper)
+	}
+	if n.examined > maxExamined {
+		return errExamined
 	}
 	return nil
 }

@@ -188,3 +188,71 @@ func selectionOf(all []KeyValue, by *pb.Selection) []KeyValue {
 	})
 	return all[:min(len(all), int(by.GetLimit()))]
 }
+
+func TestExaminedValuesAreBounded(t *testing.T) {
+	const size, keys = 1<<20 - 64, 4 // maxExamined is 32 times these values, and a little more
+	first, value := []byte("key/000000"), make([]byte, size)
+	compare := func(n int, r pb.Compare_Relation, operand []byte) []*pb.Compare {
+		return slices.Repeat([]*pb.Compare{command.ForAll(command.CompareValue(nil, r, operand), nil)}, n)
+	}
+	greater := bytes.Repeat([]byte{1}, size) // it is counted in full, but the test need not wait for that
+	sorts := func(n int, order pb.Selection_Order, limit uint64) []*pb.Operation {
+		return slices.Repeat([]*pb.Operation{command.Scan(&pb.Scan{KeysOnly: true, Selection: &pb.Selection{Order: order, Limit: limit}})}, n)
+	}
+	keep := func(n int, value bool) []*pb.Operation {
+		m := command.Put(first, nil)
+		m.KeepValue, m.KeepLease = value, !value
+		return slices.Repeat([]*pb.Operation{command.Do(m)}, n)
+	}
+	const byValue = pb.Selection_ORDER_VALUE
+	almostAll := compare(31, command.Less, greater)
+	rewrite := func(then []*pb.Operation) []*pb.Operation {
+		return append([]*pb.Operation{command.Do(command.DeleteRange(nil, nil)), command.Do(command.Put(first, value))}, then...)
+	}
+	for name, c := range map[string]struct {
+		c       *pb.Command
+		refused bool
+	}{
+		"comparisons at the limit": {command.Txn(compare(32, command.Less, greater), nil, nil), false},
+		"one more":                 {command.Txn(compare(33, command.Less, greater), nil, nil), true},
+		"one more of a single key": {command.Txn(append(compare(32, command.Less, greater), command.CompareValue(first, command.Equal, value)), nil, nil), true},
+		"nested comparisons":       {command.Txn(almostAll, []*pb.Operation{command.Nested(&pb.Txn{Compare: almostAll})}, nil), true},
+		"in bulk":                  {bulkTxn(compare(33, command.Less, greater)), true},
+		"a short operand":          {command.Txn(compare(128, command.Greater, value[:100]), nil, nil), false},
+		"another length":           {command.Txn(compare(128, command.NotEqual, value[1:]), nil, nil), false},
+		"behind a false one":       {command.Txn(compare(128, command.Greater, greater), nil, nil), false},
+		"a sort":                   {command.Txn(nil, sorts(1, byValue, 1000), nil), false},
+		"sorts":                    {command.Txn(nil, sorts(6, byValue, keys), nil), true},
+		"a sort and comparisons":   {command.Txn(almostAll, sorts(1, byValue, 1), nil), true},
+		"sorts of its own writes":  {command.Txn(almostAll, rewrite(sorts(3, byValue, 1)), nil), true},
+		"sorts by version":         {command.Txn(nil, sorts(128, pb.Selection_ORDER_VERSION, 1), nil), false},
+		"two kept values":          {command.Txn(almostAll, keep(2, true), nil), false},
+		"three kept values":        {command.Txn(almostAll, keep(3, true), nil), true},
+		"kept leases":              {command.Txn(almostAll, keep(128, false), nil), false},
+	} {
+		s := full(t, keys, size)
+		err := applyIn(s, newest, c.c)[0].Err
+		if refused := errors.Is(err, errExamined); refused != c.refused || !refused && err != nil || refused && s.Revision() != 1 {
+			t.Errorf("%s: got %v at revision %d, want it refused: %t", name, err, s.Revision(), c.refused)
+		}
+	}
+}
+
+func pastScans(n int, from, to string) *pb.Command {
+	scan := command.Scan(&pb.Scan{From: []byte(from), To: []byte(to), Revision: 1, Limit: 1})
+	return command.Txn(nil, slices.Repeat([]*pb.Operation{scan}, n), nil)
+}
+
+// Replicas agree whether or not they have deleted in bulk.
+func TestScansOfPastRangesAreBounded(t *testing.T) {
+	const keys = maxHistoryPasses * minVisits / 100 / 2 // each has two changes
+	for _, bulkFrom := range []int{1, keys + 1} {
+		s := full(t, keys, 0)
+		s.bulkFrom = bulkFrom
+		applyIn(s, newest, command.Write(command.DeleteRange(nil, nil)))
+		r := applyIn(s, newest, pastScans(100, "a", "b"), pastScans(101, "a", "b"), pastScans(101, "a", "a\x00"))
+		if r[0].Err != nil || !errors.Is(r[1].Err, ErrAnswerTooLarge) || r[2].Err != nil {
+			t.Errorf("got %v for 100 ranges, %v for 101, and %v for single keys; want only the second refused", r[0].Err, r[1].Err, r[2].Err)
+		}
+	}
+}

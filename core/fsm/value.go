@@ -102,16 +102,18 @@ func (v Value) Use(f func([]byte)) {
 	scratchBuffers.Put(scratch)
 }
 
-// Compare orders values like [bytes.Compare].
+// Compare orders values like [bytes.Compare]. It unpacks ever longer prefixes, so its cost depends on where
+// they first differ.
 func (v Value) Compare(w Value) (order int) {
 	if !v.Packed() && !w.Packed() {
 		return strings.Compare(v.data, w.data)
 	}
-	if order = strings.Compare(v.head(), w.head()); order != 0 || min(v.Len(), w.Len()) <= headBytes {
-		return cmp.Or(order, cmp.Compare(v.Len(), w.Len()))
+	order = strings.Compare(v.head(), w.head())
+	for n, shorter := headBytes, min(v.Len(), w.Len()); order == 0 && n < shorter; {
+		n = min(16*n, shorter)
+		v.usePrefix(n, func(a []byte) { w.usePrefix(n, func(b []byte) { order = bytes.Compare(a, b) }) })
 	}
-	v.Use(func(a []byte) { w.Use(func(b []byte) { order = bytes.Compare(a, b) }) })
-	return order
+	return cmp.Or(order, cmp.Compare(v.Len(), w.Len()))
 }
 
 // Equal reports whether v and w have the same bytes.

@@ -46,7 +46,7 @@ const (
 	version11 = 11
 	// A revert can undo one revision. A bulk transaction can write any number of keys.
 	version12 = 12
-	// The values that a transaction compares or sorts count toward a limit.
+	// Limits the values that a transaction compares, sorts or keeps, and the ranges that it reads at a revision.
 	// A restore omits the keys of locks that have ended since the backup.
 	// A compaction removes the plain versions of what Kubernetes has encrypted from the journal.
 	version13 = 13
