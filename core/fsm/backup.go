@@ -290,16 +290,23 @@ func (s *State) forgetRequests(answered uint64) {
 }
 
 // beginAfter continues revisions and ids above those of both states. The backup was taken in the
-// cluster origin, at index.
+// cluster origin, at index. The first revision deletes the cluster's own locks that have ended since.
 func (s *State) beginAfter(before *State, origin string, index uint64, n *note) {
 	revision, now := max(s.revision, before.revision)+1, before.clock.wall(before.clock.now)
 	s.lastID = max(s.lastID, before.lastID)
 	if s.since(version9) && origin != "" && origin != before.cluster.id {
 		revision, s.lastID = counterAbove(revision, now), counterAbove(s.lastID, now)
 	}
+	own := origin == before.cluster.id || before.cluster.descendsFrom(origin, index)
 	var discarded []period
-	if s.since(version10) && origin != before.cluster.id && !before.cluster.descendsFrom(origin, index) {
+	if s.since(version10) && !own {
 		discarded = before.discardedBy(s)
+	}
+	if s.since(version13) && own {
+		for _, key := range before.endedLocks(s) {
+			s.delete(bytesOf(key), revision)
+			s.journalLast()
+		}
 	}
 	s.continueAt(revision, now, n, discarded)
 }

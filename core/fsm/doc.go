@@ -166,7 +166,8 @@
 // freed a few changes at a time.
 //
 // A restore keeps the backup's change log, so that undoing a restore loses no past. Only questions about
-// the past read it; for watchers and listings, the history begins at the restore.
+// the past read it; for watchers and listings, the history begins at the restore. That
+// revision deletes the cluster's own locks that have ended since the backup; see endedlocks.go.
 //
 // A client that compacts the history expects it to reach back to its last compaction. Each
 // compaction therefore puts a hold on the history, which replaces the limits that were never set by
