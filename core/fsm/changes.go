@@ -227,7 +227,7 @@ func (r *changeReader) readJournal() {
 	upTo := min(r.Start.Revision, max(r.log.oldest, r.hidden))
 	wanted := func(e *edit) bool {
 		key := e.key()
-		return r.Contains(key) && (e.revision < r.Start.Revision || key > r.Start.Key)
+		return r.Contains(key) && !e.isErased() && (e.revision < r.Start.Revision || key > r.Start.Key)
 	}
 	edits := r.journal.edits(r.Range, max(r.After, r.hidden), upTo, r.Limit+1, wanted)
 	orphan := r.orphan(edits, upTo)

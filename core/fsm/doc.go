@@ -132,7 +132,8 @@
 //
 // A revert names only a range and a span. Each replica derives the same writes from its own
 // history and journal, which is why both are replicated. A purge removes a range's superseded
-// versions from everything that a snapshot holds; see [State.Purged].
+// versions from everything that a snapshot holds; see [State.Purged]. A compaction removes only the
+// plain versions of what Kubernetes has encrypted; see encrypted.go.
 //
 // # Data structures
 //

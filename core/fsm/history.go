@@ -223,6 +223,15 @@ func (s *State) compactTo(c *pb.Compact) error {
 		return ErrFutureRevision
 	}
 	s.renewHold()
+	before := s.history.compacted
+	err := s.compactHistory(c)
+	if s.history.compacted > before && s.since(version13) {
+		s.dropUnencrypted()
+	}
+	return err
+}
+
+func (s *State) compactHistory(c *pb.Compact) error {
 	if revision := c.GetRevision(); revision > 0 && s.since(version10) {
 		if c.GetLossless() > 0 {
 			revision = min(revision+1, s.revision)

@@ -50,6 +50,8 @@ type editQueue struct {
 	bytes  uint64
 	popped uint64 // bytes since the last release
 
+	kubernetes int // edits of Kubernetes' objects; compactions skip a queue without any
+
 	evicted int        // number of the first edit, for the index
 	index   *editIndex // shared with views; nil until the first edit
 }
@@ -73,6 +75,14 @@ func (e *edit) key() string {
 	}
 	return e.after.key()
 }
+
+// erased returns a deletion that only proves since when the key existed. Its version is never the answer
+// about a moment before the edit, because it has the edit's revision.
+func (e *edit) erased() edit {
+	return edit{stamp: e.stamp, before: plainRecord(bytesOf(e.key()), fields{create: e.before.create(), mod: e.revision}), ends: true}
+}
+
+func (e *edit) isErased() bool { return !e.before.empty() && e.before.fields().version == 0 }
 
 func (e *edit) bytes() uint64 {
 	return editBytes + uint64(e.before.size()+e.after.size()) + e.note.bytes()
@@ -166,6 +176,9 @@ func (j *journal) add(c class, e *edit) {
 		q.index = new(editIndex)
 	}
 	q.push(*e)
+	if e.ofKubernetes() {
+		q.kubernetes++
+	}
 	q.bytes += size
 	j.bytes += size
 	j.sum += e.hash(c)
@@ -200,17 +213,49 @@ func (j *journal) pop(c class) {
 	}
 }
 
-// discount accounts for the removal of an edit, and returns its size.
+// discount accounts for the loss of an edit, and returns its size.
 func (j *journal) discount(c class, e *edit) uint64 {
-	size := e.bytes()
-	j.classes[c].bytes -= size
-	j.bytes -= size
-	j.sum -= e.hash(c)
 	if e.ends {
 		lost := &j.lost[groupOf(e.key())]
 		*lost = max(*lost, e.revision)
 	}
+	return j.subtract(c, e)
+}
+
+// subtract takes an edit out of the totals, and returns its size.
+func (j *journal) subtract(c class, e *edit) uint64 {
+	q, size := &j.classes[c], e.bytes()
+	if e.ofKubernetes() {
+		q.kubernetes--
+	}
+	q.bytes -= size
+	j.bytes -= size
+	j.sum -= e.hash(c)
 	return size
+}
+
+// erase removes the versions of the selected edits. A deletion stays without its version, because its loss
+// would cast doubt on the other keys of its group.
+func (j *journal) erase(selected func(*edit) bool) {
+	for c := range classes {
+		q := &j.classes[c]
+		all, first := q.queue, 0
+		for first < all.len && !selected(all.at(first)) {
+			first++
+		}
+		if first == all.len {
+			continue
+		}
+		q.queue, q.index = queue[edit]{}, new(editIndex)
+		for i := range all.len {
+			e := all.at(i)
+			if i < first || !selected(e) {
+				q.push(*e)
+			} else if j.subtract(c, e); e.ends {
+				j.add(c, new(e.erased()))
+			}
+		}
+	}
 }
 
 // remove removes the edits of a range, and calls removed for each.

@@ -201,7 +201,7 @@ func (s *State) purge(p *pb.Purge) (versions uint64, err error) {
 	}
 	r, h := Range{string(p.GetFrom()), string(p.GetTo())}, &s.history
 	s.journal.remove(r, func(e *edit) {
-		if !e.before.empty() && e.revision <= h.oldest {
+		if !e.before.empty() && !e.isErased() && e.revision <= h.oldest {
 			versions++
 		}
 	})

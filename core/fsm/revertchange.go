@@ -91,17 +91,9 @@ func (r *revertPlan) keysInHistory() (keys []changedKey, recent bool, _ error) {
 			return nil, false, ErrRevertTooLarge
 		}
 	}
-	at := func(key string, revision uint64) record {
-		if slot, found := s.findAt(bytesOf(key), revision); found { // recordAt would take 0 for the newest
-			if rec, live := s.versionAt(slot, revision); live {
-				return rec
-			}
-		}
-		return record{}
-	}
 	slices.Sort(names)
 	for _, key := range slices.Compact(names) {
-		keys = append(keys, changedKey{key, proven(at(key, before)), proven(at(key, before+1)), at(key, r.now)})
+		keys = append(keys, changedKey{key, proven(s.versionOf(key, before)), proven(s.versionOf(key, before+1)), s.versionOf(key, r.now)})
 	}
 	return keys, true, nil
 }
