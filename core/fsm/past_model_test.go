@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -28,8 +29,8 @@ const (
 )
 
 var (
-	pastKeys   = []string{"a/1", "a/2", "a/3", "a/lock", "b/1", "b/2", "b/lock", "c"}
-	pastRanges = []Range{{}, Prefix("a/"), Prefix("b/"), {"a/2", "b/2"}, Single("a/1"), Single("a/lock"), Single("c")}
+	pastKeys   = []string{"/registry/1", "/registry/2", "_locks/1", "a/1", "a/2", "a/3", "a/lock", "b/1", "b/2", "b/lock", "c"}
+	pastRanges = []Range{{}, Prefix("/registry/"), Single("/registry/2"), Prefix("a/"), Prefix("b/"), {"a/2", "b/2"}, Single("a/1"), Single("a/lock"), Single("c")}
 )
 
 // TestPastAgainstModel keeps every version of every key, and requires each answer about the past to
@@ -75,6 +76,7 @@ func (l *lineage) keepShared(other lineage) {
 type pastBackup struct {
 	file   []byte
 	origin string
+	keys   keyState
 	lineage
 }
 
@@ -109,6 +111,7 @@ type pastModel struct {
 	revisions []uint64
 	instants  []instant
 	leased    map[string]bool // keys that have ever had a lease
+	encrypted bool            // "/registry/1" has had an encrypted value; no other key gets one
 	promised  lineage
 	backups   []pastBackup
 	announced *announced
@@ -278,6 +281,9 @@ func (m *pastModel) setClock() {
 
 func (m *pastModel) change() {
 	key, value := []byte(oneOf(m, pastKeys...)), fmt.Append(nil, m.IntN(oneOf(m, 3, 200)))
+	if string(key) == "/registry/1" && m.IntN(3) == 0 {
+		value, m.encrypted = []byte(encryptedPrefix), true
+	}
 	switch n := m.IntN(20); {
 	case n < 9:
 		m.apply(command.Write(command.Put(key, value)))
@@ -292,11 +298,28 @@ func (m *pastModel) change() {
 		if _, found := m.quiet.FindLease(m.lease); !found {
 			m.lease = m.apply(command.GrantLease(time.Minute)).ID
 		}
-		m.apply(command.Write(command.PutLeased([]byte(oneOf(m, "a/lock", "b/lock", "b/2")), value, m.lease)))
+		m.apply(command.Write(command.PutLeased([]byte(oneOf(m, "a/lock", "b/lock", "b/2", "_locks/1")), value, m.lease)))
 	case n < 19:
 		m.apply(command.RevokeLease(m.lease, 0))
 	default:
-		m.apply(&pb.Command{Op: &pb.Command_Compact{Compact: &pb.Compact{Revision: m.quiet.Revision()}}})
+		m.compact()
+	}
+}
+
+// compact compacts up to the newest revision, which must drop the plain versions of an encrypted object.
+func (m *pastModel) compact() {
+	revision, before := m.quiet.Revision(), m.quiet.history.compacted
+	m.apply(oneOf(m, command.Compact(revision), command.CompactAsEtcd(max(revision, 2)-1)))
+	if m.version < version13 || revision <= max(before, 1) || m.states[revision]["/registry/1"].Value.String() != encryptedPrefix {
+		return
+	}
+	m.counts["encrypted"]++
+	for _, c := range allChanges(m.quiet, Single("/registry/1"), 0) {
+		for _, kv := range []*KeyValue{c.Before, c.After} {
+			if kv != nil && kv.Value.String() != encryptedPrefix {
+				m.failf("the compaction at revision %d has left %+v", revision, kv)
+			}
+		}
 	}
 }
 
@@ -317,7 +340,7 @@ func (m *pastModel) backUp() {
 	if m.drifting { // a restore would discard the knowledge that clocks have shown a time twice
 		return
 	}
-	b := pastBackup{snapshotOf(m.t, m.busy), m.busy.cluster.id, m.promised.clone()}
+	b := pastBackup{snapshotOf(m.t, m.busy), m.busy.cluster.id, m.states[m.quiet.Revision()], m.promised.clone()}
 	b.withdrawPause(m.quiet.Revision())
 	m.backups = append(m.backups, b)
 }
@@ -344,10 +367,19 @@ func (m *pastModel) restore() {
 		next.instants = nil
 	}
 	m.promised, m.settled = next, time.Time{}
+	want, now := maps.Clone(b.keys), m.states[m.quiet.Revision()]
+	maps.DeleteFunc(want, func(key string, kv KeyValue) bool {
+		lock := kv.Lease != 0 && strings.HasPrefix(key, "_locks/")
+		return lock && b.origin == m.quiet.cluster.id && now[key].CreateRevision != kv.CreateRevision
+	})
 	if r := m.apply(command.RestoreBackup(m.index-1, uint64(len(b.file)), false)); r.Err != nil {
 		m.failf("restore: %v", r.Err)
 	}
+	if got := m.states[m.quiet.Revision()]; !maps.EqualFunc(got, want, sameContents) {
+		m.failf("the restore has the keys %v, want %v", got, want)
+	}
 	m.counts["restores"]++
+	m.counts["ended locks"] += len(b.keys) - len(want)
 }
 
 // question is a moment to ask about, and the truth.
@@ -511,7 +543,8 @@ func (m *pastModel) checkUndo(revert *pb.Revert, now, got keyState, err error) {
 // mustKnow reports whether the documentation promises an answer for all keys of a range.
 func (m *pastModel) mustKnow(at question, in Range) bool {
 	leased := slices.ContainsFunc(pastKeys, func(key string) bool { return in.Contains(key) && m.leased[key] })
-	return at.promised && (at.revision >= m.busy.Oldest() || m.lossless && !m.promised.purged && !leased)
+	dropped := m.promised.purged || m.encrypted && in.Contains("/registry/1")
+	return at.promised && (at.revision >= m.busy.Oldest() || m.lossless && !dropped && !leased)
 }
 
 func (m *pastModel) checkAnswer(at question, key string, d Difference, mayBeMissing bool) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -242,6 +243,21 @@ var versionChanges = []struct {
 		return v.must(put("a", "1")).try(command.Revert(&pb.Revert{Change: true})).Deleted == 1
 	}},
 	{version12, "a transaction can be in bulk", accepts(bulkTxn(nil, command.Do(command.Delete([]byte("a")))))},
+	{version13, "compared values are limited", func(v *versioned) bool {
+		compare := command.ForAll(command.CompareValue(nil, command.Less, bytes.Repeat([]byte{1}, 1<<20)), nil)
+		return v.must(sized("a", 1<<20), sized("b", 1<<20)).try(command.Txn(slices.Repeat([]*pb.Compare{compare}, 65), nil, nil)).Err != nil
+	}},
+	{version13, "scans of past ranges are limited", func(v *versioned) bool {
+		v.must(command.Configure(&pb.Settings{MaxOperations: new(uint64(10_000))}))
+		v.must(command.Write(slices.Repeat([]*pb.Mutation{command.Put([]byte("a"), nil)}, 1000)...))
+		return v.try(pastScans(4001, "b", "c")).Err != nil
+	}},
+	{version13, "a restore omits a lock that has ended", func(v *versioned) bool {
+		return v.must(v.restoring(grantSeven(), putLeased("_locks/a/7", 7))...).Keys() == 0
+	}},
+	{version13, "a compaction drops what Kubernetes has encrypted", func(v *versioned) bool {
+		return !v.must(put(secretKey, "hunter2"), put(secretKey, cipherText)).compactAsEtcd().holds("hunter2")
+	}},
 }
 
 func grantSeven() *pb.Command { return command.GrantLeaseWithID(7, time.Minute) }
