@@ -115,7 +115,7 @@ func TestArchiveCommands(t *testing.T) {
 		"archive prune dir -before r1":                      "with a time",
 		"archive prune dir -before 2100-01-01":              "not in the future",
 		"archive prune -before now -cluster X " + dir:       "clusters: CLUSTER1",
-		"archive run dir -recipient " + key.String():        "^keyval: -recipient takes public keys",
+		"archive run dir -recipient " + key.String():        "^keyval: -recipient: want public keys",
 		"archive list s3://backups?endpoint=" + freeAddr(t): "AWS_ACCESS_KEY_ID",
 	} {
 		play(t, node, step{line, want + ".*\nexit code 2"})
@@ -142,7 +142,7 @@ func TestVerificationThatCannotRunHasFailed(t *testing.T) {
 	dir := archived(t, node, nil, "put a 1")
 	play(t, node,
 		step{"archive verify -identity missing.key " + dir, "exit code 2"},
-		step{"status -o json", `"verify_error":"[^"]*missing.key`},
+		step{"status -o json", `"verify_error":"cannot open -identity: `},
 	)
 }
 

@@ -255,3 +255,22 @@ func TestQuotaBelowUsageWarns(t *testing.T) {
 		}
 	}
 }
+
+// A shell extends the word to the longest prefix of all candidates.
+func TestCompletionHidesNoKey(t *testing.T) {
+	node := serveInMemory(t)
+	var keys strings.Builder
+	for i := range maxCandidates + 1 {
+		fmt.Fprintf(&keys, "app/a/x%05d,v\n", i)
+	}
+	replay(t, node, "import -format csv:no-header - <<< '"+keys.String()+"app/b/x,v\nzoo/a b,v\nzoo/cat,v'")
+	for word, want := range map[string]string{"": "app/ zoo/", "app/": "app/a/ app/b/", "app/a/": "app/a/ app/a/x00000", "zoo/": "zoo/ zoo/cat", "zoo/c": "zoo/cat"} {
+		var got []string
+		for deadline := time.Now().Add(time.Minute); len(got) == 0 && time.Now().Before(deadline); { // completion gives up quickly
+			got = strings.Fields(replay(t, node, "__complete del -prefix '"+word+"'"))
+		}
+		if text := strings.Join(got[:min(2, len(got))], " "); text != want {
+			t.Errorf("%q: the candidates begin with %q, want %q", word, text, want)
+		}
+	}
+}

@@ -126,11 +126,11 @@ func readLine(r io.Reader) (string, error) {
 const maxSecretFile = 64 << 10
 
 // SecretFile reads a file that contains only a password, with or without a trailing newline
-// or blank lines.
-func SecretFile(name string) (string, error) {
+// or blank lines. what is the word for the password.
+func SecretFile(name, what string) (string, error) {
 	b, err := ReadFile(name, maxSecretFile)
 	if err != nil {
-		return "", Usagef("%w", err)
+		return "", Usagef("%w", HideName("cannot open the "+what+" file", err))
 	}
 	secret, rest := string(b), ""
 	if i := strings.IndexAny(secret, "\r\n"); i >= 0 {

@@ -25,7 +25,7 @@ func TestSecretFile(t *testing.T) {
 		if err := os.WriteFile(file, []byte(tt.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		got, err := SecretFile(file)
+		got, err := SecretFile(file, "password")
 		switch {
 		case tt.refused == "" && (err != nil || got != tt.want):
 			t.Errorf("%q: got %q, %v, want %q", tt.text, got, err, tt.want)

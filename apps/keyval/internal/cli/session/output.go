@@ -30,8 +30,8 @@ const (
 // formatSetting returns the -o flag. The first format is the default.
 func formatSetting(to *Format, formats []Format) *cmdline.Setting {
 	return &cmdline.Setting{
-		Name: "o", Arg: "FORMAT", NoEnv: true,
-		Usage: "output format: " + strings.Join(cmdline.Words(formats), ", "), Default: string(formats[0]), Words: cmdline.Words(formats),
+		Name: "o", Alias: "output", Arg: "FORMAT", NoEnv: true,
+		Usage: "output format: " + strings.Join(cmdline.Words(formats), ", ") + "; also -output", Default: string(formats[0]), Words: cmdline.Words(formats),
 		Parse: cmdline.OneOf(to, formats...),
 	}
 }

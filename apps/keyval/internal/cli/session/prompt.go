@@ -10,7 +10,7 @@ import (
 
 // YesSetting returns the flag that skips a confirmation.
 func YesSetting(to *bool) *cmdline.Setting {
-	return &cmdline.Setting{Name: "yes", NoEnv: true, Usage: "do not ask for confirmation at a terminal", Parse: cmdline.Bool(to)}
+	return &cmdline.Setting{Name: "yes", Alias: "y", NoEnv: true, Usage: "do not ask for confirmation at a terminal; also -y", Parse: cmdline.Bool(to)}
 }
 
 // Confirm prints a warning, unless it is empty, and at a terminal asks whether to continue. It never
@@ -41,7 +41,7 @@ func (s *Session) AskYes(ctx context.Context, question string) error {
 // PasswordFileSetting returns the flag that names a file with a password.
 func PasswordFileSetting(to *string) *cmdline.Setting {
 	return &cmdline.Setting{
-		Name: "password-file", Arg: "FILE", NoEnv: true, Usage: "file that contains only the password", Shown: "prompt",
+		Name: "password-file", Arg: "FILE", Secret: true, NoEnv: true, Usage: "file that contains only the password", Shown: "prompt",
 		Parse: cmdline.Text(to, cmdline.CheckFile),
 	}
 }
@@ -49,7 +49,7 @@ func PasswordFileSetting(to *string) *cmdline.Setting {
 // Password reads the password from file, or prompts for it if file is empty.
 func (s *Session) Password(ctx context.Context, file, what string) (string, error) {
 	if file != "" {
-		return cmdline.SecretFile(file)
+		return cmdline.SecretFile(file, what)
 	}
 	return s.Questions.Secret(ctx, what)
 }

@@ -26,9 +26,9 @@ func (t *Flags) Settings() []*cmdline.Setting {
 			Parse: cmdline.Text(&t.files.Cert, cmdline.CheckFile),
 		},
 		{
-			Name: "key", Arg: "FILE",
+			Name: "key", Arg: "FILE", Secret: true,
 			Usage: "private key for -cert",
-			Parse: cmdline.Text(&t.files.Key, cmdline.CheckFile),
+			Parse: cmdline.Text(&t.files.Key, cmdline.ExistingFile),
 		},
 	}
 }
