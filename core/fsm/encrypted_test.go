@@ -25,6 +25,10 @@ func (v *versioned) compactAsEtcd() *versioned {
 
 func TestCompactionDropsWhatKubernetesHasEncrypted(t *testing.T) {
 	plain, encrypt, other := put(secretKey, "hunter2"), put(secretKey, cipherText), put("/registry/pods/a", "")
+	evicted := slices.Concat( // the rewrite is a change of a busy key, which those of another one push out
+		[]*pb.Command{journalBytes(64_000), plain}, slices.Repeat([]*pb.Command{put(secretKey, "")}, 64),
+		[]*pb.Command{encrypt}, slices.Repeat([]*pb.Command{put("a", "")}, 200),
+	)
 	for name, c := range map[string]struct {
 		before []*pb.Command
 		kept   bool
@@ -38,14 +42,12 @@ func TestCompactionDropsWhatKubernetesHasEncrypted(t *testing.T) {
 		"with a lease": {[]*pb.Command{
 			plain, command.GrantLeaseWithID(7, time.Minute), command.Write(command.PutLeased([]byte(secretKey), []byte(cipherText), 7)), command.RevokeLease(7, 0),
 		}, false},
-		"the limits came first": {[]*pb.Command{keepOneRevision(), plain, encrypt, other, other}, false},
-		"its rewrite was evicted": {slices.Concat( // as one of a busy key
-			[]*pb.Command{journalBytes(64_000), plain}, slices.Repeat([]*pb.Command{put(secretKey, "")}, 64),
-			[]*pb.Command{encrypt}, slices.Repeat([]*pb.Command{put("a", "")}, 200),
-		), false},
-		"never encrypted":   {[]*pb.Command{plain, put(secretKey, "other"), put(secretKey+"2", cipherText), other}, true},
-		"decrypted again":   {[]*pb.Command{encrypt, plain, put(secretKey, "other"), other}, true},
-		"not of Kubernetes": {[]*pb.Command{put("registry/a", "hunter2"), put("registry/a", cipherText), other}, true},
+		"the limits came first":   {[]*pb.Command{keepOneRevision(), plain, encrypt, other, other}, false},
+		"its rewrite was evicted": {evicted, false},
+		"evicted and deleted":     {append(slices.Clone(evicted), deleteKey(secretKey), other), false},
+		"never encrypted":         {[]*pb.Command{plain, put(secretKey, "other"), put(secretKey+"2", cipherText), other}, true},
+		"decrypted again":         {[]*pb.Command{encrypt, plain, put(secretKey, "other"), other}, true},
+		"not of Kubernetes":       {[]*pb.Command{put("registry/a", "hunter2"), put("registry/a", cipherText), other}, true},
 	} {
 		v := (&versioned{New(), t, newest}).must(c.before...)
 		if !v.holds("hunter2") {
@@ -70,6 +72,13 @@ func TestCompactionKeepsWhatIsEncryptedLater(t *testing.T) {
 	v := (&versioned{New(), t, newest}).must(put(secretKey, "hunter2"), put(secretKey, "hunter3"), put(secretKey, cipherText), command.CompactAsEtcd(1))
 	if got := allChanges(v.State, Range{}, 0); len(got) != 3 || v.Oldest() != 1 {
 		t.Errorf("the history begins at %d, and has %+v; want 1 and three changes", v.Oldest(), got)
+	}
+}
+
+func TestCompactionKeepsEncryptedVersions(t *testing.T) {
+	v := (&versioned{New(), t, newest}).must(put(secretKey, "hunter2"), put(secretKey, cipherText+"1"), put(secretKey, cipherText+"2"), put("a", ""))
+	if !v.compactAsEtcd().holds(cipherText + "1") {
+		t.Error("the first encrypted version is gone")
 	}
 }
 
@@ -104,9 +113,9 @@ func TestDroppedVersionIsUnknownAndNotAbsent(t *testing.T) {
 }
 
 func TestNextCompactionDropsWhatAnOlderVersionOrARestoreHasLeft(t *testing.T) {
-	v := (&versioned{New(), t, version12}).must(put(secretKey, "hunter2"), put(secretKey, cipherText)).compactAsEtcd()
+	v := (&versioned{New(), t, version12}).must(put(secretKey, "hunter2"), put(secretKey, cipherText))
 	restore := restoration(7, snapshotOf(t, v.State), 1<<20, false)
-	if v.upgrade().must(put("a", "")).compactAsEtcd().holds("hunter2") {
+	if v.compactAsEtcd().upgrade().must(put("a", "")).compactAsEtcd().holds("hunter2") {
 		t.Error("after the upgrade, a backup has the plain text")
 	}
 	if v.must(restore...).compactAsEtcd().holds("hunter2") {

@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,5 +67,24 @@ func TestRestoreOmitsEndedLocks(t *testing.T) {
 				t.Errorf("%s: a retry has the result %+v, want revision %d", name, r, revision)
 			}
 		}
+	}
+}
+
+// The order is part of the replicated history.
+func TestRestoreRecordsEndedLocksInOrder(t *testing.T) {
+	v, keys := &versioned{New(), t, newest}, Prefix("_locks/")
+	for lease := range uint64(20) {
+		v.must(command.GrantLeaseWithID(100-lease, time.Minute), putLeased(fmt.Sprint("_locks/a/", lease), 100-lease))
+	}
+	backup := v.Revision()
+	restore := restoration(7, snapshotOf(t, v.State), 1<<20, false)
+	v.must(command.Write(command.DeleteRange(nil, nil))).must(restore...)
+	deletions := v.Changes(ChangeQuery{Range: keys, After: backup, Start: ChangeCursor{Revision: v.Revision()}}).Changes
+	if len(deletions) != 20 || !slices.IsSortedFunc(deletions, func(a, b Change) int { return strings.Compare(a.Key, b.Key) }) {
+		t.Errorf("got %+v, want 20 deletions in the order of their keys", deletions)
+	}
+	v.must(put("a", "")).must(command.Compact(v.Revision()))
+	if page, err := v.Diff(DiffQuery{Range: keys, Then: backup, Past: true}); err != nil || !page.Incomplete {
+		t.Errorf("beyond the history, the locks of the backup are %+v, %v; want an incomplete listing", page, err)
 	}
 }

@@ -206,6 +206,10 @@ func TestExaminedValuesAreBounded(t *testing.T) {
 	}
 	const byValue = pb.Selection_ORDER_VALUE
 	almostAll := compare(31, command.Less, greater)
+	const rest = maxExamined - 32*keys*(size-freeBytes)
+	plus := func(bytes int) []*pb.Compare {
+		return append(compare(32, command.Less, greater), command.CompareValue(first, command.Less, greater[:freeBytes+bytes]))
+	}
 	rewrite := func(then []*pb.Operation) []*pb.Operation {
 		return append([]*pb.Operation{command.Do(command.DeleteRange(nil, nil)), command.Do(command.Put(first, value))}, then...)
 	}
@@ -213,9 +217,9 @@ func TestExaminedValuesAreBounded(t *testing.T) {
 		c       *pb.Command
 		refused bool
 	}{
-		"comparisons at the limit": {command.Txn(compare(32, command.Less, greater), nil, nil), false},
-		"one more":                 {command.Txn(compare(33, command.Less, greater), nil, nil), true},
-		"one more of a single key": {command.Txn(append(compare(32, command.Less, greater), command.CompareValue(first, command.Equal, value)), nil, nil), true},
+		"comparisons at the limit": {command.Txn(plus(rest), nil, nil), false},
+		"one byte more":            {command.Txn(plus(rest+1), nil, nil), true},
+		"an equal value":           {command.Txn(append(compare(32, command.Less, greater), command.CompareValue(first, command.Equal, value)), nil, nil), true},
 		"nested comparisons":       {command.Txn(almostAll, []*pb.Operation{command.Nested(&pb.Txn{Compare: almostAll})}, nil), true},
 		"in bulk":                  {bulkTxn(compare(33, command.Less, greater)), true},
 		"a short operand":          {command.Txn(compare(128, command.Greater, value[:100]), nil, nil), false},
