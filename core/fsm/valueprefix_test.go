@@ -57,7 +57,7 @@ func TestCompareFindsADifferenceAnywhere(t *testing.T) {
 		other := bytes.Clone(plain)
 		other[at]++
 		w, _ := ValueOf(other).pack(new([]byte))
-		if got := [...]int{v.Compare(w), ValueOf(other).Compare(v), v.Compare(ValueOf(plain[:at])), v.Compare(v)}; got != [...]int{-1, 1, 1, 0} {
+		if got := [...]int{v.Compare(w), ValueOf(other).Compare(v), v.Compare(ValueOf(plain[:at])), v.Compare(ValueOf(plain))}; got != [...]int{-1, 1, 1, 0} {
 			t.Errorf("byte %d: got %d, want -1, 1, 1 and 0", at, got)
 		}
 	}
