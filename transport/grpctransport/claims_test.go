@@ -27,7 +27,9 @@ type contactLog chan string
 
 func (contactLog) Claimed(string, string) {}
 
-func (c contactLog) ClaimedFrom(_, _, raftAddr, httpAddr string) { c <- raftAddr + ", " + httpAddr }
+func (c contactLog) ClaimedFrom(_, _, want, raftAddr, httpAddr string) {
+	c <- want + " from " + raftAddr + ", " + httpAddr
+}
 
 func TestClaimHasCallersAddresses(t *testing.T) {
 	contacts := make(contactLog, 100)
@@ -36,7 +38,7 @@ func TestClaimHasCallersAddresses(t *testing.T) {
 	if err := caller.RequestVote("a", n.LocalAddr(), new(raft.RequestVoteRequest), new(raft.RequestVoteResponse)); err == nil {
 		t.Fatal("the call was accepted")
 	}
-	if got, want := <-contacts, string(caller.LocalAddr())+", b:11000"; got != want {
+	if got, want := <-contacts, "a from "+string(caller.LocalAddr())+", b:11000"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -74,7 +74,7 @@ func (n *network) admit(ctx context.Context, call *tap.Info) (context.Context, e
 		// A node without a cluster accepts the call, but has no other way to learn the caller's HTTP address.
 		listens := err == nil && n.self.Cluster == "" && caller.Cluster != "" && caller.Proven(cert) == nil
 		if n.claims != nil && (listens || n.self.ClaimedBy(caller, want, cert)) {
-			peering.ReportClaim(n.claims, caller, strings.Join(call.Header.Get(contactKey), ""))
+			peering.ReportClaim(n.claims, caller, want, strings.Join(call.Header.Get(contactKey), ""))
 		}
 	}
 	if err == nil {

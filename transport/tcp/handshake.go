@@ -77,6 +77,7 @@ type untrustedError struct {
 	// claims marks a peer of another cluster that would otherwise have been accepted, and that
 	// asked for this node by its id.
 	claims  bool
+	want    string // the id that such a peer asked for
 	contact string // of such a peer; see [peering.Contact]
 
 	otherCluster bool // the peer has refused this node for its cluster
@@ -240,7 +241,7 @@ func receive(c io.ReadWriter, self peering.Node, http string, tunnels bool) (pee
 		}
 		if reason != nil {
 			claims := self.ClaimedBy(hello.from, hello.want, certificate(c))
-			verdict, err = kindOtherNode, &untrustedError{reason: reason.Error(), claims: claims}
+			verdict, err = kindOtherNode, &untrustedError{reason: reason.Error(), claims: claims, want: hello.want}
 		}
 		if !self.SameCluster(hello.from) {
 			verdict = kindOtherCluster

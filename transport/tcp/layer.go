@@ -185,7 +185,7 @@ func (l *layer) admit(c *conn) {
 		l.warnings.Refused(c.RemoteAddr(), peer.ID, err)
 	}
 	if refused := (*untrustedError)(nil); l.claims != nil && errors.As(err, &refused) && refused.claims {
-		peering.ReportClaim(l.claims, peer, refused.contact)
+		peering.ReportClaim(l.claims, peer, refused.want, refused.contact)
 	}
 }
 

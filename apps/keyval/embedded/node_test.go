@@ -265,7 +265,7 @@ func TestClientActsAsItsUserAndNoOtherDoes(t *testing.T) {
 	}
 }
 
-func TestWipedFounderRejoins(t *testing.T) {
+func TestWipedFounderRejoinsOnlyWithItsID(t *testing.T) {
 	t.Parallel()
 	c := Config{Dir: t.TempDir(), ID: "first", RaftAddr: reserve(t)}
 	first := start(t, c)
@@ -274,6 +274,14 @@ func TestWipedFounderRejoins(t *testing.T) {
 	}
 	put(t, first, "1")
 	must(t, first.Close())
+	stranger, err := Start(t.Context(), local(t, Config{InMemory: true, RaftAddr: c.RaftAddr}))
+	if err == nil {
+		<-stranger.Done()
+		err = stranger.Err()
+	}
+	if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "-id first") {
+		t.Errorf("without the id: got %v, want ErrConfig with the id", err)
+	}
 	c.Dir = t.TempDir()
 	want(t, start(t, c), "1")
 }

@@ -114,16 +114,16 @@ func Contact(raftAddr, httpAddr string) string {
 	return ""
 }
 
-// ReportClaim tells o that caller claims this node. keyval's own observer also gets the addresses in the
-// caller's [Contact], which an older release does not send.
-func ReportClaim(o rafttransport.ClaimObserver, caller Node, contact string) {
+// ReportClaim tells o that caller claims this node. keyval's own observer also gets the id that the caller
+// wants, and the addresses in its [Contact], which an older release does not send.
+func ReportClaim(o rafttransport.ClaimObserver, caller Node, want, contact string) {
 	own, ok := o.(interface {
-		ClaimedFrom(cluster, peer, raftAddr, httpAddr string)
+		ClaimedFrom(cluster, peer, want, raftAddr, httpAddr string)
 	})
 	if !ok {
 		o.Claimed(caller.Cluster, caller.ID)
 		return
 	}
 	raftAddr, httpAddr, _ := strings.Cut(contact, " ")
-	own.ClaimedFrom(caller.Cluster, caller.ID, raftAddr, httpAddr)
+	own.ClaimedFrom(caller.Cluster, caller.ID, want, raftAddr, httpAddr)
 }

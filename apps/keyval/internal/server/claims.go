@@ -14,6 +14,7 @@ import (
 // A claim is the call of a node from another cluster that lists this node as a member.
 type claim struct {
 	cluster, peer string
+	want          string    // the id that it has asked for; empty if the transport does not say
 	from          node.Peer // the caller's addresses; empty if it sent none
 	at            time.Time
 }
@@ -25,11 +26,11 @@ type claims struct {
 }
 
 // Claimed implements [rafttransport.ClaimObserver].
-func (c *claims) Claimed(cluster, peer string) { c.ClaimedFrom(cluster, peer, "", "") }
+func (c *claims) Claimed(cluster, peer string) { c.ClaimedFrom(cluster, peer, "", "", "") }
 
 // ClaimedFrom is what keyval's own transports call in place of Claimed.
-func (c *claims) ClaimedFrom(cluster, peer, raftAddr, httpAddr string) {
-	c.latest.Store(&claim{cluster, peer, node.Peer{RaftAddr: raftAddr, HTTPAddr: httpAddr}, time.Now()})
+func (c *claims) ClaimedFrom(cluster, peer, want, raftAddr, httpAddr string) {
+	c.latest.Store(&claim{cluster, peer, want, node.Peer{RaftAddr: raftAddr, HTTPAddr: httpAddr}, time.Now()})
 }
 
 // claimLifetime is how long a claim is reported. Leaders and candidates call more often.

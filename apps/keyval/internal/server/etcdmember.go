@@ -14,6 +14,9 @@ type Listing struct {
 	// Advertised means that the peer URLs were given explicitly, as they are for a member of a
 	// cluster that may grow.
 	Advertised bool
+
+	// DefaultName means that --name was not given, so Config.ID is etcd's default.
+	DefaultName bool
 }
 
 // HasEtcdFlags reports whether the node was started with keyval etcd.

@@ -6,10 +6,13 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
@@ -22,13 +25,16 @@ import (
 // The flags of a cluster's first node name no other. If it loses its data directory, only the calls of the
 // other members show that it has a cluster. It therefore listens for them before it founds one, and the
 // cluster that it founds is on trial; see trial.go.
+//
+// Addresses do not prove that a node is the member: a temporary node has the same defaults. So a node joins its
+// former cluster by itself only under an id that it was given. Without one, it stops.
 
 // A formerCluster is a cluster that lists this node as a member, although the node has none of its data.
 type formerCluster struct {
 	ID        string   `json:"id"`
 	HTTPAddrs []string `json:"http_addrs"` // of the other members
 	RaftAddrs []string `json:"raft_addrs"`
-	NodeID    string   `json:"node_id,omitempty"` // under which it lists this node, if the node has forgotten it
+	NodeID    string   `json:"node_id,omitempty"` // under which it lists this node; empty if unknown
 
 	led bool
 }
@@ -39,7 +45,7 @@ func (f *formerCluster) add(member node.Peer) {
 
 // joining returns c with the flags that join f.
 func (c Config) joining(f *formerCluster) Config {
-	c.ID, c.BootstrapExpect = cmp.Or(f.NodeID, c.ID), 0
+	c.BootstrapExpect = 0
 	if c.PeerPort && !c.isSecured() {
 		c.Peers = f.RaftAddrs
 		return c
@@ -51,20 +57,39 @@ func (c Config) joining(f *formerCluster) Config {
 	return c
 }
 
-// A forgottenIDError makes a node start again, with the id that its former cluster knows.
-type forgottenIDError struct{ former *formerCluster }
-
-func (e *forgottenIDError) Error() string {
-	return "this node is member " + e.former.NodeID + " of cluster " + e.former.ID
+// idFlag returns the flag with which a node becomes the member that f lists.
+func (f *formerCluster) idFlag() string {
+	if f.NodeID == "" {
+		return "the -id that keyval members shows for these addresses"
+	}
+	return "-id " + shellword.Quote(f.NodeID)
 }
 
-// isUnnamed reports whether the node has the default id. It may have had another before it lost its data.
-func (s *server) isUnnamed() bool { return s.id.nodeID == s.cfg.defaultID() }
+// strangerError ends a node that has no data and was given no id, at the addresses of a member of f. It is a
+// usage error, so that systemd does not restart the node.
+func strangerError(f *formerCluster) error {
+	return cmdline.Usagef("the cluster at %s has a member at this node's addresses, but this node has no data and was given no id: "+
+		"if it is that member and its data is lost, start it with %s to rejoin; otherwise choose another -haddr and -raddr",
+		strings.Join(f.HTTPAddrs, ","), f.idFlag())
+}
+
+// isUnnamed reports whether the node's id is only a default, and was given at neither this start nor the first.
+func (s *server) isUnnamed() bool {
+	return s.cfg.Listing.DefaultName || s.cfg.ID == "" && s.id.nodeID == s.cfg.defaultID()
+}
+
+// mayJoin reports whether the node joins f by itself.
+func (s *server) mayJoin(f *formerCluster) bool {
+	return !s.isUnnamed() && cmp.Or(f.NodeID, s.id.nodeID) == s.id.nodeID
+}
 
 // askCaller returns the cluster of a node that has called this one, or nil if the caller is a stranger.
 // Its cluster must list this node at its present addresses, and not only as one that is to join.
-func (s *server) askCaller(ctx context.Context, caller node.Peer) *formerCluster {
-	f := new(formerCluster)
+func (s *server) askCaller(ctx context.Context, c *claim) *formerCluster {
+	f, caller := &formerCluster{NodeID: c.want}, c.from
+	if !s.isUnnamed() && !s.mayJoin(f) { // it calls for another id than the given one
+		return nil
+	}
 	f.add(caller)
 	var theirs api.Cluster
 	err := errors.New("the caller has sent no address")
@@ -86,18 +111,15 @@ func (s *server) askCaller(ctx context.Context, caller node.Peer) *formerCluster
 	if at < 0 || theirs.Members[at].Joining {
 		return nil
 	}
-	listedAs := theirs.Members[at].ID
-	if listedAs != s.id.nodeID {
-		f.NodeID = listedAs
-	}
-	f.ID, f.led = theirs.ClusterID, theirs.Leader != "" && theirs.Leader != listedAs
+	f.ID, f.NodeID = theirs.ClusterID, theirs.Members[at].ID
+	f.led = theirs.Leader != "" && theirs.Leader != f.NodeID
 	for _, m := range slices.Delete(theirs.Members, at, at+1) {
 		f.add(node.Peer{RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr})
 	}
 	return f
 }
 
-// listenForCluster makes a node without data and without peers join its former cluster, if that calls.
+// listenForCluster makes a node without data and without peers join its former cluster or stop, if that calls.
 func (s *server) listenForCluster(ctx context.Context) error {
 	c := s.cfg
 	mayGrow := c.Listing.Advertised || !c.HasEtcdFlags() && !c.InMemory()                                // others are mostly for tests, and start at once
@@ -106,12 +128,12 @@ func (s *server) listenForCluster(ctx context.Context) error {
 	}
 	f, err := s.awaitCall(ctx)
 	s.claims.latest.Store(nil)
+	if f != nil && !s.mayJoin(f) {
+		return errors.Join(strangerError(f), err)
+	}
 	if f != nil {
 		s.log.Warn("this node has no data, but a cluster lists it as a member: joining that cluster instead of founding one; to replace that cluster, stop its nodes, and start this one on a new directory",
 			"cluster", f.ID, "members", f.HTTPAddrs)
-		if f.NodeID != "" && err == nil {
-			return &forgottenIDError{f}
-		}
 		joining := c.joining(f)
 		s.cfg.Join, s.cfg.Peers, s.cfg.BootstrapExpect = joining.Join, joining.Peers, 0
 		s.security.SetJoinAddrs(s.joinAddrs())
@@ -161,23 +183,23 @@ func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
 	}
 }
 
-// callerOf returns the addresses of the node that has sent rpc, or none. A transport that cannot ask for them
-// has reported them with a claim.
-func (s *server) callerOf(ctx context.Context, t rafttransport.Transport, rpc raft.RPC) node.Peer {
+// callerOf returns a claim with the addresses of the node that has sent rpc, or with none. A transport that
+// cannot ask for them has reported the claim itself.
+func (s *server) callerOf(ctx context.Context, t rafttransport.Transport, rpc raft.RPC) *claim {
 	if c := s.claims.latest.Load(); c != nil {
-		return c.from
+		return c
 	}
 	request, hasHeader := rpc.Command.(raft.WithRPCHeader)
 	locator, locates := t.(rafttransport.Locator)
 	if !hasHeader || !locates {
-		return node.Peer{}
+		return new(claim)
 	}
 	addr := t.DecodePeer(request.GetRPCHeader().Addr)
 	httpAddr, err := locator.Locate(ctx, addr)
 	if err != nil {
-		return node.Peer{}
+		return new(claim)
 	}
-	return node.Peer{RaftAddr: string(addr), HTTPAddr: httpAddr}
+	return &claim{from: node.Peer{RaftAddr: string(addr), HTTPAddr: httpAddr}}
 }
 
 // callVoters probes the other voters while this node has no leader, so that one that has lost its data hears a

@@ -69,9 +69,6 @@ func Serve(ctx context.Context, cfg Config, p backend.Table, stdout, stderr io.W
 		if !startsAgain(err) {
 			return cfg.adviseRejoin(err)
 		}
-		if e, ok := errors.AsType[*forgottenIDError](err); ok {
-			cfg = cfg.joining(e.former)
-		}
 		if errors.Is(err, errTokenUnused) {
 			cfg.JoinToken = pinned.Token{}
 		}
@@ -90,8 +87,7 @@ func (c Config) queued(w io.Writer) (q logqueue.Writer, done func()) {
 
 // startsAgain reports whether Serve repeats a start that failed with err.
 func startsAgain(err error) bool {
-	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken) ||
-		errors.As(err, new(*forgottenIDError))
+	return errors.Is(err, membership.ErrClusterGone) || errors.Is(err, errTokenUnused) || errors.Is(err, errSavedToken)
 }
 
 // mayRejoin reports whether Serve tries to set the node's data aside after it failed with err.

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
@@ -116,11 +116,11 @@ func (s *server) watchClaims(ctx context.Context) {
 			continue
 		}
 		asked = c
-		f := s.askCaller(ctx, c.from)
+		f := s.askCaller(ctx, c)
 		if f == nil || f.ID != "" && f.ID != c.cluster || ctx.Err() != nil || wanted() {
 			continue
 		}
-		inUse := f.led && f.NodeID == "" // under another id, it may list an earlier node at these addresses
+		inUse := f.led && f.NodeID == s.id.nodeID // under another id, it may list an earlier node at these addresses
 		if f.ID = c.cluster; inUse || time.Since(t.Began) < trialPeriod || s.contents() == t.Contents {
 			s.giveWay(c.peer, f)
 			return
@@ -136,8 +136,11 @@ func (s *server) watchClaims(ctx context.Context) {
 // giveWay stops serving, because peer has called for the node's former cluster.
 func (s *server) giveWay(peer string, f *formerCluster) {
 	why := fmt.Sprintf("this node founded a new cluster, but node %s of cluster %s lists it as a member, so it has probably lost its data", peer, f.ID)
-	if f.NodeID != "" {
-		why += ", and with it -id " + shellword.Quote(f.NodeID) + ", which it needs to rejoin"
+	restart := "-join"
+	if !s.mayJoin(f) {
+		why = fmt.Sprintf("this node founded a new cluster, but node %s of cluster %s lists a member at its addresses; "+
+			"if this is another node, choose another -haddr and -raddr; if it is that member, it has lost its data, and needs %s to rejoin", peer, f.ID, f.idFlag())
+		restart = "-join and that id"
 	}
 	s.node.Halt(errors.New(why)) // no write is acknowledged after the comparison
 	t := s.claims.trial
@@ -152,9 +155,9 @@ func (s *server) giveWay(peer string, f *formerCluster) {
 		}
 		s.fail(errors.Join(s.contested(why, t.Rejoin), err))
 	case t.Rejoin != nil:
-		s.fail(&contestedError{why, f})
+		s.fail(s.contested(why, f))
 	default: // an exit would lose the writes
-		s.log.Error(why, "remedy", "to keep what clients have written to it, "+backupAdvice(s.security.URL(), s.node.Access().Enforced())+"; then restart it with -join")
+		s.log.Error(why, "remedy", "to keep what clients have written to it, "+backupAdvice(s.security.URL(), s.node.Access().Enforced())+"; then restart it with "+restart)
 	}
 }
 
@@ -166,10 +169,17 @@ type contestedError struct {
 
 func (e *contestedError) Error() string { return e.text }
 
-func (s *server) contested(why string, rejoin *formerCluster) error {
-	const advice = "%s: mount its disk, if it has one; or else save what clients have written here with keyval log backup -file FILE %s, " +
-		"run keyval rejoin -join ADDR %[2]s with the client address of a node of that cluster, and start again; to keep the new cluster, delete %s"
-	return &contestedError{fmt.Sprintf(advice, why, shellword.Quote(s.cfg.Dir), shellword.Quote(s.file(contestedName))), rejoin}
+// contested returns the error that ends the node. former is nil if clients have written to the node.
+func (s *server) contested(why string, former *formerCluster) error {
+	if s.id.dir != nil {
+		const advice = "%s: mount its disk, if it has one; or else save what clients have written here with keyval log backup -file FILE %s, " +
+			"run keyval rejoin -join ADDR %[2]s with the client address of a node of that cluster, and start again; to keep the new cluster, delete %s"
+		why = fmt.Sprintf(advice, why, shellword.Quote(s.cfg.Dir), shellword.Quote(s.file(contestedName)))
+	}
+	if s.isUnnamed() || former != nil && !s.mayJoin(former) {
+		return cmdline.Usagef("%s", why) // as for strangerError
+	}
+	return &contestedError{why, former}
 }
 
 // toRejoin returns the cluster that a node rejoins by itself after it has stopped with err, or nil.
@@ -207,7 +217,6 @@ func rejoinFormer(ctx context.Context, c Config, p backend.Table, log *slog.Logg
 		case found.NeedsToken():
 			return c, errors.New("this node has neither the CA key nor a join token")
 		}
-		c.ID = cmp.Or(f.NodeID, c.ID)
 		_, err = found.Apply(false)
 		return c, err
 	}

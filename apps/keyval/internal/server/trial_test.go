@@ -8,12 +8,14 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api"
@@ -46,31 +48,44 @@ func (c fakeCaller) RoundTrip(*http.Request) (*http.Response, error) {
 func TestTrial(t *testing.T) {
 	const old = trialPeriod + time.Minute
 	write := command.Write(command.Put([]byte("k"), []byte("v")))
+	unnamed := func(s *server) { s.id.nodeID = s.cfg.defaultID() }
+	givenDefault := func(s *server) { s.cfg.ID, s.id.nodeID = s.cfg.defaultID(), s.cfg.defaultID() }
+	listsDefault := func(c *fakeCaller) { c.Members[0].ID = "a:2" }
 	for name, tt := range map[string]struct {
-		age            time.Duration
-		change         *pb.Command
-		grown, unnamed bool
-		caller         func(c *fakeCaller)
+		age    time.Duration
+		change *pb.Command
+		grown  bool
+		node   func(s *server)
+		caller func(c *fakeCaller)
+
 		stops, rejoins bool
+		needsID        string // which the error names, with the exit code of a usage error
 	}{
-		"unused":                 {stops: true, rejoins: true},
-		"unused and old":         {age: old, stops: true, rejoins: true},
-		"written":                {change: write, stops: true},
-		"with a lease":           {change: command.GrantLease(time.Hour), stops: true},
-		"with a setting":         {change: command.Configure(&pb.Settings{QuotaBytes: new(uint64(1 << 30))}), stops: true},
-		"written and old":        {change: write, age: old},
-		"old, but they serve":    {change: write, age: old, caller: func(c *fakeCaller) { c.Leader = "b" }, stops: true},
-		"grown":                  {grown: true},
-		"they require a login":   {caller: func(c *fakeCaller) { c.needsLogin = true }, stops: true, rejoins: true},
-		"no node answers":        {caller: func(c *fakeCaller) { c.ClusterID = "" }},
-		"a third cluster":        {caller: func(c *fakeCaller) { c.ClusterID = "third" }},
-		"another id":             {caller: func(c *fakeCaller) { c.Members[0].ID = "z" }},
-		"without -id":            {unnamed: true, stops: true, rejoins: true},
-		"without -id, and old":   {unnamed: true, change: write, age: old, caller: func(c *fakeCaller) { c.Leader = "b" }},
-		"without -id, elsewhere": {unnamed: true, caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
-		"another Raft address":   {caller: func(c *fakeCaller) { c.Members[0].RaftAddr = "z:2" }},
-		"another HTTP address":   {caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
-		"only listed as joining": {caller: func(c *fakeCaller) { c.Members[0].Joining = true }},
+		"unused":                   {stops: true, rejoins: true},
+		"unused and old":           {age: old, stops: true, rejoins: true},
+		"written":                  {change: write, stops: true},
+		"with a lease":             {change: command.GrantLease(time.Hour), stops: true},
+		"with a setting":           {change: command.Configure(&pb.Settings{QuotaBytes: new(uint64(1 << 30))}), stops: true},
+		"written and old":          {change: write, age: old},
+		"old, but they serve":      {change: write, age: old, caller: func(c *fakeCaller) { c.Leader = "b" }, stops: true},
+		"grown":                    {grown: true},
+		"they require a login":     {caller: func(c *fakeCaller) { c.needsLogin = true }, stops: true, rejoins: true},
+		"no node answers":          {caller: func(c *fakeCaller) { c.ClusterID = "" }},
+		"a third cluster":          {caller: func(c *fakeCaller) { c.ClusterID = "third" }},
+		"another id":               {caller: func(c *fakeCaller) { c.Members[0].ID = "z" }},
+		"without -id":              {node: unnamed, stops: true, needsID: "a"},
+		"without -id, and written": {node: unnamed, change: write, stops: true, needsID: "a"},
+		"without -id, and old":     {node: unnamed, change: write, age: old, caller: func(c *fakeCaller) { c.Leader = "b" }},
+		"without -id, elsewhere":   {node: unnamed, caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
+		"without -id or a login":   {node: unnamed, caller: func(c *fakeCaller) { c.needsLogin = true }, stops: true, needsID: "a"},
+		"the default id is listed": {node: unnamed, caller: listsDefault, stops: true, needsID: "a:2"},
+		"the default id is given":  {node: givenDefault, caller: listsDefault, stops: true, rejoins: true},
+		"given, but not listed":    {node: givenDefault},
+		"given, but not called":    {node: givenDefault, caller: func(c *fakeCaller) { c.needsLogin = true }},
+		"without --name":           {node: func(s *server) { s.cfg.Listing.DefaultName = true }, stops: true, needsID: "a"},
+		"another Raft address":     {caller: func(c *fakeCaller) { c.Members[0].RaftAddr = "z:2" }},
+		"another HTTP address":     {caller: func(c *fakeCaller) { c.Members[0].HTTPAddr = "z:1" }},
+		"only listed as joining":   {caller: func(c *fakeCaller) { c.Members[0].Joining = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -82,8 +97,8 @@ func TestTrial(t *testing.T) {
 				}
 				s := onTrial(t, caller)
 				s.stop = stop
-				if tt.unnamed {
-					s.id.nodeID = s.cfg.defaultID()
+				if tt.node != nil {
+					tt.node(s)
 				}
 				go s.watchClaims(ctx)
 				if tt.change != nil {
@@ -97,12 +112,16 @@ func TestTrial(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				s.claims.ClaimedFrom("old", "b", "b:2", "b:1")
+				s.claims.ClaimedFrom("old", "b", caller.Members[0].ID, "b:2", "b:1")
 				time.Sleep(time.Second)
 				restarted := &server{cfg: s.cfg, id: s.id}
 				for when, err := range map[string]error{"running": context.Cause(ctx), "restarted": restarted.checkContested()} {
 					if (err != nil) != tt.stops || (toRejoin(err) != nil) != tt.rejoins {
 						t.Errorf("%s: got %v and rejoins %v, want a stop: %t, and a rejoin: %t", when, err, toRejoin(err), tt.stops, tt.rejoins)
+					}
+					isUsage := errors.As(err, new(cmdline.ExitError))
+					if isUsage != (tt.needsID != "") || isUsage && !strings.Contains(err.Error(), "-id "+tt.needsID+" ") {
+						t.Errorf("%s: got %v, a usage error: %t, want one only for the id %q", when, err, isUsage, tt.needsID)
 					}
 				}
 				if got, want := restarted.claims.trial != nil, !tt.stops && !tt.grown; got != want {

@@ -43,8 +43,55 @@ func TestFirstNodeWithoutDataRejoins(t *testing.T) {
 // listenedInTime is logged by a node that hears its former cluster before it founds one.
 const listenedInTime = "joining that cluster instead of founding one"
 
-// A node's id is lost with its data.
-func TestFirstNodeWithoutDataOrIDRejoins(t *testing.T) {
+// awaitStranger waits until the node has exited for want of an id, and has named the member's.
+func (n *node) awaitStranger() {
+	t := n.c.t
+	t.Helper()
+	if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "-id "+n.id+" to rejoin") {
+		t.Fatalf("got the exit code %d, want 2 and the id %s:\n%s", code, n.id, n.Tail())
+	}
+}
+
+// A temporary node at a stopped member's addresses leaves the member's place to it.
+func TestStrangerTakesNoMembersPlace(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		flag      string
+		defaultID bool // the member has no -id either
+	}{
+		"tcp":        {flag: "-transport=tcp"},
+		"grpc":       {flag: "-transport=grpc"},
+		"default id": {flag: "-transport=tcp", defaultID: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, "", append([]string{tt.flag}, fast...)...)
+			first := c.node()
+			if tt.defaultID {
+				first.unnamed, first.id = true, first.raddr
+			}
+			first.start()
+			c.join(first)
+			other := c.join(first)
+			first.put("user1", "batman")
+			was := first.incarnation(other)
+			first.term()
+			for _, flags := range [][]string{{"-inmem"}, nil} {
+				stranger := &node{c: c, id: first.id, dir: filepath.Join(t.TempDir(), "data"), haddr: first.haddr, raddr: first.raddr, flags: flags, unnamed: true}
+				c.begin(stranger)
+				stranger.awaitStranger()
+			}
+			first.start()
+			c.awaitKey("user1", "batman", first)
+			if got := first.incarnation(other); got != was {
+				t.Errorf("got the incarnation %s, want %s", got, was)
+			}
+		})
+	}
+}
+
+// A node's id is lost with its data. It rejoins once the operator has followed its advice.
+func TestFirstNodeWithoutDataOrIDStops(t *testing.T) {
 	t.Parallel()
 	for _, when := range []string{"while the others run", "before them"} {
 		t.Run(when, func(t *testing.T) {
@@ -64,11 +111,37 @@ func TestFirstNodeWithoutDataOrIDRejoins(t *testing.T) {
 			} else {
 				c.begin(first)
 			}
-			c.awaitReturn(id)
-			if got := first.mustStatus().Node.ID; got != first.id {
-				t.Errorf("got the id %s, want %s", got, first.id)
+			first.awaitStranger()
+			if strings.Contains(first.Stderr.String(), "run keyval rejoin") { // it has founded a cluster
+				c.begin(first)
+				first.awaitStranger()
+				c.leader()
+				first.rejoin("-yes", "-join", c.nodes[1].haddr)
 			}
+			first.unnamed = false
+			c.begin(first)
+			c.awaitReturn(id)
 		})
+	}
+}
+
+// An exit would lose what clients have written to a node in memory.
+func TestStrangerKeepsWritesInMemory(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, "", 2, fast...)
+	first := c.nodes[0]
+	kill9(c.nodes...)
+	first.unnamed, first.dir = true, filepath.Join(t.TempDir(), "data")
+	first.start("-inmem")
+	first.put("order", "paid")
+	c.begin(c.nodes[1])
+	first.awaitLogged("-id node0 to rejoin")
+	if a := first.ask(http.MethodPut, "/key/order", "lost"); a.status != http.StatusServiceUnavailable {
+		t.Errorf("got %v, want that it refuses writes", a)
+	}
+	got := succeedsIn(t, c.dir, "backup", "-stale", "-endpoints", first.haddr, filepath.Join(t.TempDir(), "backup"))
+	if !strings.Contains(got.stdout+got.stderr, "1 key") {
+		t.Errorf("got %+v, want a backup of 1 key", got)
 	}
 }
 

@@ -22,6 +22,8 @@ func (n *Node) listing(cfg server.Config) server.Listing {
 		PeerURLs:   cmp.Or(peers, urlOf(cmp.Or(cfg.RaftAdvertise, cfg.RaftAddr), n.raft.https)),
 		ClientURLs: cmp.Or(flag("advertise-client-urls"), urlOf(cmp.Or(cfg.HTTPAdvertise, cfg.HTTPAddr), n.client.https)),
 		Advertised: peers != "" && !strings.HasSuffix(peers, ":0"),
+
+		DefaultName: !n.given.has("name"),
 	}
 }
 

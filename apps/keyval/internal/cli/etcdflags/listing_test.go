@@ -10,13 +10,14 @@ import (
 
 func TestListing(t *testing.T) {
 	for line, want := range map[string]server.Listing{
-		"": {PeerURLs: "http://localhost:2380", ClientURLs: "http://localhost:2379"},
-		"--listen-peer-urls https://h:80 --peer-auto-tls": {PeerURLs: "https://h:80", ClientURLs: "http://localhost:2379"},
+		"":               {PeerURLs: "http://localhost:2380", ClientURLs: "http://localhost:2379", DefaultName: true},
+		"--name default": {PeerURLs: "http://localhost:2380", ClientURLs: "http://localhost:2379"},
+		"--listen-peer-urls https://h:80 --peer-auto-tls": {PeerURLs: "https://h:80", ClientURLs: "http://localhost:2379", DefaultName: true},
 		"--name a --initial-cluster a=http://H:80,a=http://g:80": {
 			PeerURLs: "http://H:80,http://g:80", ClientURLs: "http://localhost:2379", Advertised: true,
 		},
 		"--initial-advertise-peer-urls http://h:80,http://g:80 --listen-client-urls http://0.0.0.0:79 --advertise-client-urls http://h:79,http://balancer:443": {
-			PeerURLs: "http://h:80,http://g:80", ClientURLs: "http://h:79,http://balancer:443", Advertised: true,
+			PeerURLs: "http://h:80,http://g:80", ClientURLs: "http://h:79,http://balancer:443", Advertised: true, DefaultName: true,
 		},
 	} {
 		if _, cfg, err := start(strings.Fields(line)...); err != nil || cfg.Listing != want {
