@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -269,7 +270,7 @@ func (c Config) check() error {
 // CheckDir validates the settings against the contents of Dir.
 func (c Config) CheckDir() error {
 	// Whether a data directory is a member's shows only once its log is open: see checkRestart.
-	if err := c.checkFirstStart(); err != nil && (c.InMemory() || !datadir.IsDataDir(c.Dir)) {
+	if err := c.checkWithoutData(); err != nil && (c.InMemory() || !datadir.IsDataDir(c.Dir)) {
 		return err
 	}
 	secured := c.isSecured()
@@ -292,6 +293,17 @@ func (c Config) checkFirstStart() error {
 	}
 	if c.joinsHTTPS && c.HTTPS == (HTTPS{}) && !c.isSecured() {
 		return cmdline.Usagef("-join names a node that serves HTTPS, so this node must too: give it certificates with -http-cert and -http-key, or a token with -join-token-file")
+	}
+	return nil
+}
+
+// checkWithoutData validates the settings of a node that is yet to found or join a cluster.
+func (c Config) checkWithoutData() error {
+	if err := c.checkFirstStart(); err != nil {
+		return err
+	}
+	if authority.IsInvitation(c.JoinToken) && len(c.joinAddrs()) == 0 {
+		return cmdline.Usagef("a token from keyval token join cannot create a cluster, and this node has no data: name another node of that cluster with -join, or use a secret from keyval token new to create one")
 	}
 	return nil
 }

@@ -181,9 +181,6 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 			return s.ensureCertificate(ctx)
 		}
 	}
-	if len(addrs) == 0 && s.security.Invited() {
-		return errors.New("a token from keyval token join cannot create a cluster, and -join names no other node: use a new secret from keyval token new, or name a node of the cluster")
-	}
 	if len(addrs) == 0 {
 		return fmt.Errorf("-join names only this node (%s): omit it to found a cluster, or name another node", s.cfg.peerHTTPAddr())
 	}

@@ -36,10 +36,10 @@ var errSavedToken = errors.New("the cluster refuses the join token that keyval r
 
 // checkRestart lets a member start with the command line of its first start, or what is left of it.
 func (s *server) checkRestart(context.Context) error {
-	c, unusable := s.cfg, s.cfg.checkFirstStart()
 	if !s.id.stateful {
-		return unusable
+		return s.cfg.checkWithoutData()
 	}
+	c, unusable := s.cfg, s.cfg.checkFirstStart()
 	if (c.isSecured() || c.tokenErr != nil || s.security.UsedCA(s.id.store)) && !c.securityFolder().Exists() {
 		if err := s.checkWithoutCA(); err != nil {
 			return err

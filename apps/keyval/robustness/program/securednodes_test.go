@@ -142,6 +142,33 @@ func requestCertificate(t *testing.T, n *node, token string) answer {
 
 // One secret that was created in advance works for all nodes, including one that is added later and one
 // that lost its disk.
+// A node that was to join must not found a cluster because -join is missing. A member needs no -join.
+func TestJoinTokenFoundsNoCluster(t *testing.T) {
+	t.Parallel()
+	o := startOwn(t, 2)
+	member, n := o.nodes[1], o.node("-join-token-file", o.join)
+	words := []string{"cannot create a cluster", "-join"}
+	for _, flags := range [][]string{nil, {"-inmem"}, {"-secure"}, {"-bootstrap-expect=1"}, {"-join", n.haddr}} {
+		n.refusesToStart(2, words, flags...)
+	}
+	if _, err := os.Stat(n.dir); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("got %v, want no data directory", err)
+	}
+
+	// This start leaves a data directory without data.
+	if err := n.launch("-join", freeAddr(t)); err != nil {
+		t.Fatal(err)
+	}
+	n.awaitReason(o.dir, "waiting for a certificate")
+	kill9(n)
+	n.refusesToStart(2, words)
+	n.start("-join", o.nodes[0].haddr)
+
+	member.term()
+	member.start("-join-token-file", o.join)
+	o.members(o.nodes...)
+}
+
 // A member says that its join token has ended, and empty nodes that it cannot create a cluster.
 func TestNodesReportUselessJoinToken(t *testing.T) {
 	t.Parallel()

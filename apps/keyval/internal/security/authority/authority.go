@@ -56,6 +56,11 @@ func NewToken() (pinned.Token, error) {
 	return pinned.Token{Authority: a.Fingerprint(), Secret: secretPrefix + secret}, nil
 }
 
+// IsInvitation reports whether t is a join token that an existing cluster has issued.
+func IsInvitation(t pinned.Token) bool {
+	return t.Secret != "" && !strings.HasPrefix(t.Secret, secretPrefix)
+}
+
 // FromToken derives the CA from a token that NewToken returned. It returns nil for a join token
 // issued by an existing cluster.
 func FromToken(t pinned.Token) (*Authority, error) {

@@ -133,7 +133,7 @@ func (c *clusterCA) Close() error {
 
 func (c *clusterCA) step() pb.Encryption { return pb.Encryption(c.current.Load()) }
 func (c *clusterCA) inUse() bool         { return c.step() != plain }
-func (c *clusterCA) invited() bool       { return c.seed == nil && c.cfg.JoinToken.Secret != "" }
+func (c *clusterCA) invited() bool       { return authority.IsInvitation(c.cfg.JoinToken) }
 
 // Required implements httpapi.Encryption.
 func (c *clusterCA) Required() bool { return c.step() == required }
