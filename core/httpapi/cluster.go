@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -327,11 +328,16 @@ func checkJoin(j api.JoinRequest) error {
 	if err := CheckID(j.ID); err != nil {
 		return invalidJoin("the id %s: %v", quote(j.ID), err)
 	}
+	for _, addr := range []string{j.Addr, j.HTTPAddr} {
+		if at, err := netip.ParseAddrPort(addr); err == nil && at.Addr().Zone() != "" {
+			return invalidJoin("%s has an IPv6 zone, which names an interface of one machine: give an address that needs no zone, or a host name", quote(addr))
+		}
+	}
 	if j.HTTPAddr == "" {
 		return nil
 	}
 	host, port, err := net.SplitHostPort(j.HTTPAddr)
-	if n, perr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || perr != nil || n == 0 || strings.ContainsAny(host, "/?#@ ") {
+	if n, perr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || perr != nil || n == 0 || strings.ContainsAny(host, "/?#@% ") {
 		return invalidJoin("http_addr %s is not an address that others can reach: give HOST:PORT", quote(j.HTTPAddr))
 	}
 	return nil

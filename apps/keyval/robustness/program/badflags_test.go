@@ -40,6 +40,9 @@ func TestRejectsInvalidCommandLines(t *testing.T) {
 		{"one port for both", []string{"-haddr=" + free, "-raddr=" + free, "./data"}, []string{"-haddr", "-raddr", "different"}},
 		{"wildcard HTTP address", []string{"-haddr=:11000", "./data"}, []string{"-haddr-adv=HOST:11000"}},
 	}
+	for _, flag := range []string{"-haddr", "-raddr", "-haddr-adv", "-raddr-adv", "-metrics-addr", "-join"} {
+		tests = append(tests, mistake{"zone in " + flag, []string{flag + "=[::1%lo]:1", "./data"}, []string{flag, "IPv6 zone"}})
+	}
 	if remote := remoteAddr(t); remote != "" {
 		tests = append(tests, mistake{"loopback toward a remote peer", []string{"-join=" + remote, "./data"}, []string{remote, "-raddr-adv"}})
 	}

@@ -23,6 +23,9 @@ func Check(s string) error {
 		}
 		return errors.New("expected host:port, such as localhost:11000")
 	}
+	if hasZone(host) {
+		return errZone
+	}
 	if strings.ContainsFunc(host, notInHost) || strings.HasPrefix(host, "-") {
 		return fmt.Errorf("%q is not a host", host)
 	}
@@ -31,6 +34,9 @@ func Check(s string) error {
 
 // CheckHost validates a host name or an IP address.
 func CheckHost(s string) error {
+	if hasZone(s) {
+		return errZone
+	}
 	if _, err := netip.ParseAddr(s); err == nil {
 		return nil
 	}
@@ -43,8 +49,16 @@ func CheckHost(s string) error {
 	return nil
 }
 
+var errZone = errors.New("an IPv6 zone names an interface of one machine, so others cannot use the address: give an address that needs no zone, or a host name")
+
+// hasZone reports whether host is an IPv6 address with a zone, such as fe80::1%eth0.
+func hasZone(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.Zone() != ""
+}
+
 func notInHost(r rune) bool {
-	return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`/\?#@[],`, r)
+	return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`/\?#@[],%`, r)
 }
 
 func checkPort(port string) error {
@@ -69,10 +83,13 @@ func CheckReachable(s string) error {
 	return nil
 }
 
-// CheckRaft rejects only addresses that no transport could accept. The format is up to the
+// CheckRaft rejects only addresses that no transport could use. The format is up to the
 // transport.
 func CheckRaft(s string) error {
+	host, _, _ := net.SplitHostPort(s) // empty for another format
 	switch {
+	case hasZone(host):
+		return errZone
 	case s == "":
 		return errors.New("expected an address, such as localhost:12000")
 	case strings.ContainsFunc(s, unicode.IsControl) || strings.TrimSpace(s) != s:

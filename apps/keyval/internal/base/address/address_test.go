@@ -1,6 +1,9 @@
 package address
 
-import "testing"
+import (
+	"errors"
+	"testing"
+)
 
 func TestKinds(t *testing.T) {
 	for addr, want := range map[string]struct{ wildcard, loopback, remote bool }{
@@ -20,6 +23,28 @@ func TestKinds(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %+v, want %+v", addr, got, want)
 		}
+	}
+}
+
+func TestZoneIsRefused(t *testing.T) {
+	url := func(s string) error {
+		_, err := URL(s)
+		return err
+	}
+	const addr = "[fe80::1%eth0]:1"
+	for name, err := range map[string]error{
+		"Check": Check(addr), "CheckReachable": CheckReachable(addr), "CheckRaft": CheckRaft(addr), "CheckHost": CheckHost("fe80::1%eth0"),
+		"URL": url(addr), "URL with a scheme": url("http://[fe80::1%25eth0]:1"),
+	} {
+		if !errors.Is(err, errZone) {
+			t.Errorf("%s: got %v, want %v", name, err, errZone)
+		}
+	}
+	if err := Check("10.0.0.1%eth0:1"); err == nil {
+		t.Error("an IPv4 address with a zone was accepted")
+	}
+	if err := CheckRaft("/run/keyval/100%"); err != nil {
+		t.Errorf("a custom transport's address: %v", err)
 	}
 }
 

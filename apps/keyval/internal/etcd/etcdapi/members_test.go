@@ -126,6 +126,7 @@ func TestRejectsInvalidPeerURLs(t *testing.T) {
 		{"http://u@a:1"},
 		{"unix://a:1"},
 		{"http://a,b:1"},
+		{"http://[fe80::1%25eth0]:1"},
 		{"http://a:1", "%"},
 		{"http://" + strings.Repeat("a", node.MaxURLs) + ":1"},
 	} {
