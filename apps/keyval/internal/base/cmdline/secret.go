@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 )
@@ -14,6 +13,8 @@ var (
 	credential = lazyregexp.New(`kv_[a-z0-9]+_[a-z2-7]{26}|AGE-SECRET-KEY-|PRIVATE KEY-----|^LS0tLS1CRUdJTi`)
 	// userinfo matches the user:password@ of an address in a list.
 	userinfo = lazyregexp.New(`(^|,|://)[^/:,]*:([^/].*)?@|://[^/:,]*:.*@`)
+	// addresses matches the placeholders of settings that never have one. A single URL has its own advice.
+	addresses = lazyregexp.New(`ADDR|HOST|URL,`)
 )
 
 // CheckNoSecret refuses a secret that was given in the wrong place, before any message can quote it. label
@@ -26,8 +27,7 @@ func CheckNoSecret(label, placeholder, text string) error {
 	if credential().MatchString(text) {
 		return Usagef("%s is a token or a private key, which is not shown: keyval reads those only from files, and tokens also from %s", label, TokenVariable)
 	}
-	isAddress := strings.Contains(placeholder, "ADDR") || strings.Contains(placeholder, "HOST")
-	if isAddress && userinfo().MatchString(text) {
+	if addresses().MatchString(placeholder) && userinfo().MatchString(text) {
 		return Usagef("%s contains a password, which is not shown: give only the address", label)
 	}
 	return nil
