@@ -56,8 +56,12 @@ func NewReader(r io.Reader, e Encoding) io.Reader {
 	in, decoder := bufio.NewReader(r), e.decoder()
 	first, _ := in.Peek(1) // the next read reports the error
 	// A byte order mark of UTF-16 begins with a byte that UTF-8 never has.
-	check := &validator{converted: decoder != transform.Nop || len(first) > 0 && first[0] >= 0xfe}
-	return transform.NewReader(in, transform.Chain(unicode.BOMOverride(decoder), check))
+	isUTF16 := e == UTF16LE || e == UTF16BE || len(first) > 0 && first[0] >= 0xfe
+	check, raw := &validator{converted: isUTF16 || decoder != transform.Nop}, io.Reader(in)
+	if isUTF16 {
+		raw = io.TeeReader(in, &check.written)
+	}
+	return transform.NewReader(raw, transform.Chain(unicode.BOMOverride(decoder), check))
 }
 
 // Decode returns the text of a file that is UTF-8 or has a byte order mark.
@@ -69,12 +73,29 @@ func Decode(file []byte) ([]byte, error) {
 	return text, nil
 }
 
-// validator passes valid UTF-8 through. It refuses a NUL in the first line, because ASCII in UTF-16 is
+// validator passes valid UTF-8 through. It refuses a NUL, because ASCII in UTF-16 is
 // valid UTF-8 too.
 type validator struct {
 	transform.NopResetter
-	converted bool // by a decoder, which writes U+FFFD in place of invalid input
+	converted bool         // by a decoder, which writes U+FFFD in place of invalid input
+	written   replacements // the U+FFFD of the input itself, less those that were passed
 	lines     int
+}
+
+// replacements counts the U+FFFD that UTF-16 in either byte order contains.
+type replacements struct {
+	count, offset int
+	last          byte
+}
+
+func (r *replacements) Write(p []byte) (int, error) {
+	for _, b := range p {
+		if r.offset%2 == 1 && min(b, r.last) == 0xfd && max(b, r.last) == 0xff {
+			r.count++
+		}
+		r.offset, r.last = r.offset+1, b
+	}
+	return len(p), nil
 }
 
 func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
@@ -83,12 +104,19 @@ func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err 
 	if err == encoding.ErrInvalidUTF8 { //nolint:errorlint // transformers do not wrap errors
 		reason = "the text is not valid UTF-8"
 	}
-	first, _, _ := bytes.Cut(src[:n], []byte("\n"))
-	if i := bytes.IndexByte(first, 0); i >= 0 && v.lines == 0 {
-		n, reason = i, "the text has a NUL, so it is binary or in another encoding"
+	if i := bytes.IndexByte(src[:n], 0); i >= 0 {
+		n, reason = i, "the text has a NUL, so it or a part that was appended is binary or in another encoding"
 	}
-	if i := bytes.Index(src[:n], []byte("\ufffd")); i >= 0 && v.converted {
-		n, reason = i, "the text has a character that is not valid in its encoding"
+	if v.converted {
+		for i, r := range string(src[:n]) {
+			if r != '\ufffd' {
+				continue
+			}
+			if v.written.count--; v.written.count < 0 {
+				n, reason = i, "the text has a character that is not valid in its encoding"
+				break
+			}
+		}
 	}
 	if v.lines += bytes.Count(src[:n], []byte("\n")); reason != "" {
 		err = &Error{v.lines + 1, reason}

@@ -55,6 +55,9 @@ func (t *table) read(in *input, n *notes, item func(Item, int) error) error {
 		if err != nil || row == nil {
 			return err
 		}
+		if i < t.first && !t.header && isComment(row) {
+			n.add("skipped the comment " + shortened(row[0].text))
+		}
 		if i < t.first || isEmpty(row) {
 			continue
 		}

@@ -134,7 +134,8 @@ func (d *document) itemOf(fields []field) (_ Item, err error) {
 // object reads a top-level object: a single record, a map of keys to values, or a response from
 // etcd or a node. The names of its fields determine which.
 func (d *document) object() error {
-	if _, _, err := d.in.peek(); err != nil {
+	_, line, err := d.in.peek()
+	if err != nil {
 		return err
 	}
 	if d.format == FormatAuto && isMap(d.in.lookAhead(sampleSize)) {
@@ -145,8 +146,8 @@ func (d *document) object() error {
 		return d.record()
 	}
 	var seen []string
-	first, wrapped, retyped := true, false, retypedListing().Match(start)
-	err := d.in.list(func() error {
+	first, wrapped, retyped, records := true, false, retypedListing().Match(start), d.records
+	err = d.in.list(func() error {
 		name, line, err := d.in.name()
 		if err != nil {
 			return err
@@ -167,10 +168,22 @@ func (d *document) object() error {
 		seen = append(seen, name)
 		return d.envelope(name, c, line)
 	})
-	if wrapped && d.format == FormatAuto {
+	switch {
+	case err != nil || !wrapped || d.records > records || d.asked != FormatAuto:
+	case !isListing(seen):
+		return refusef(line, "the object has no records, and is no listing of keyval or etcd%s", useJSON)
+	case d.format == FormatAuto:
 		d.notes.add("skipped an object that looks like a listing without keys" + useJSON)
 	}
 	return err
+}
+
+// isListing reports whether an object has the fields that a response of GET /keys or of etcd has even without keys.
+func isListing(fields []string) bool {
+	if slices.Contains(fields, "items") {
+		return slices.Contains(fields, "revision")
+	}
+	return slices.Contains(fields, "header")
 }
 
 // envelopeFields lists the fields of a response from etcd or GET /keys.

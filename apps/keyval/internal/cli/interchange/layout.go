@@ -153,8 +153,8 @@ func (a attempt) flag() string {
 // maxHeaderRow is how many rows are searched for the header.
 const maxHeaderRow = 20
 
-// layout determines the columns from the first rows, which begin on the given lines. If it is unclear
-// whether the first row is data, question describes the ambiguity.
+// layout determines the columns from the first rows, which begin on the given lines. Unless a header names
+// the key and the value, only the user knows whether the first row is data: question then describes that row.
 func (t *table) layout(rows [][]cell, lines []int, known hints) (question string, err error) {
 	t.encoding, t.trim = -1, known.trim
 	titled := true // the rows so far are titles
@@ -186,8 +186,8 @@ func (t *table) layout(rows [][]cell, lines []int, known hints) (question string
 	if known.header == yes {
 		return "", t.takeOtherHeader(rows[first:], lines[first])
 	}
-	if known.header == unknown && looksLikeHeader(rows[first], rows[first+1:]) {
-		question = fmt.Sprintf("the first row, %s and %s, may be a header or a title", shortened(rows[first][0].text), shortened(rows[first][1].text))
+	if known.header == unknown {
+		question = fmt.Sprintf("the first row, %s and %s, may be a header, a title or a key", shortened(rows[first][0].text), shortened(rows[first][1].text))
 	}
 	return question, nil
 }
@@ -196,10 +196,13 @@ func (t *table) layout(rows [][]cell, lines []int, known hints) (question string
 func (t *table) takeOtherHeader(rows [][]cell, line int) error {
 	header := rows[0]
 	below := slices.DeleteFunc(slices.Clone(rows[1:]), isEmpty)
-	switch {
+	switch isPaddedComment := filled(header) == 1 && isComment(header[:1]); {
 	case endsIn(header[0], valueTitles) && !endsIn(header[1], valueTitles):
 		return errors.New(`the first column seems to hold values, so the keys may be in the second: name the columns "key" and "value"`)
-	case isTitle(header) && len(below) > 0 && looksLikeHeader(below[0], below[1:]):
+	case isPaddedComment && len(below) > 0 && namesColumns(below[0]):
+		t.first += 1 + slices.IndexFunc(rows[1:], func(row []cell) bool { return !isEmpty(row) })
+		return t.takeOtherHeader(below, line)
+	case isPaddedComment, isTitle(header) && len(below) > 0 && namesColumns(below[0]):
 		return refusef(line, `this may be a title, and the next row the header: remove the title, or name the columns "key" and "value"`)
 	}
 	t.takeHeader(header, t.first)
@@ -257,8 +260,8 @@ func (t *table) isSeparatorHint(row []cell) bool {
 	return filled(row) == 1 && (row[0].text == "sep=" && len(row) == 2 || row[0].quoted && row[0].text == "sep="+string(t.separator))
 }
 
-// isComment reports whether a row at the top is a comment, with no value.
-func isComment(row []cell) bool { return filled(row) == 1 && strings.HasPrefix(row[0].text, "#") }
+// isComment reports whether a row at the top is a comment. With a separator, it could be a key and an empty value.
+func isComment(row []cell) bool { return len(row) == 1 && strings.HasPrefix(row[0].text, "#") }
 
 func isEmpty(row []cell) bool { return filled(row) == 0 }
 
@@ -271,7 +274,7 @@ func filled(row []cell) int {
 	return n
 }
 
-// titles lists common column names.
+// titles lists common column names. They only ever cause a refusal.
 var titles = strings.Fields(`key name id path property setting parameter option variable field attribute user username
 	login host hostname code label item word term title type role group email mail phone city country address url uri ip port
 	val content contents data text description comment status state date time number count amount price quantity token password`)
@@ -284,12 +287,6 @@ func isOneOf(c cell, words []string) bool {
 	return slices.Contains(words, strings.ToLower(strings.TrimSpace(c.text)))
 }
 
-// isValueTitle reports whether a cell is the name of a value column, or ends in one, as config_value does.
-func isValueTitle(c cell) bool {
-	text := strings.ToLower(strings.TrimSpace(c.text))
-	return slices.Contains(valueTitles, text) || strings.HasSuffix(text, "_value")
-}
-
 // endsIn reports whether the last word of a cell, such as config-key, configKey or Default Value, is one of words.
 func endsIn(c cell, words []string) bool {
 	text := strings.ToLower(camelHump().ReplaceAllString(strings.TrimSpace(c.text), "$1 $2"))
@@ -298,42 +295,7 @@ func endsIn(c cell, words []string) bool {
 
 var camelHump = lazyregexp.New(`(\p{Ll})(\p{Lu})`)
 
-// capitalized matches a word such as Setting.
-var capitalized = lazyregexp.New(`^\s*\p{Lu}\p{Ll}[\p{L} ]*$`)
-
-// looksLikeHeader reports whether a row may be a header, because of its words or because it looks
-// different from all later rows.
-func looksLikeHeader(row []cell, others [][]cell) bool {
-	others = slices.DeleteFunc(slices.Clone(others), func(r []cell) bool { return isEmpty(r) || len(r) < 2 })
-	namesBoth := func(key, value cell) bool { return endsIn(key, titles) && endsIn(value, valueTitles) }
-	if isOneOf(row[0], titles) && isOneOf(row[1], titles) || namesBoth(row[0], row[1]) || namesBoth(row[1], row[0]) {
-		return true
-	}
-	namesValues := func(r []cell) bool { return isValueTitle(r[1]) }
-	if namesValues(row) && !slices.ContainsFunc(others, namesValues) {
-		return true
-	}
-	if capitalized().MatchString(row[0].text) && capitalized().MatchString(row[1].text) && len(others) > 0 &&
-		all(others, func(r []cell) bool { return !capitalized().MatchString(r[0].text) }) {
-		return true
-	}
-	if filled(row) == 1 && len(others) > 0 && all(others, func(r []cell) bool { return filled(r) > 1 }) {
-		return true // a title, perhaps
-	}
-	if len(others) < 2 {
-		return false
-	}
-	for _, mark := range []string{"0123456789", "/", ".", ":", "-", "_", "@"} {
-		if !strings.ContainsAny(row[0].text, mark) && all(others, func(r []cell) bool { return strings.ContainsAny(r[0].text, mark) }) {
-			return true
-		}
-	}
-	return !number().MatchString(row[1].text) && all(others, func(r []cell) bool { return number().MatchString(r[1].text) })
-}
-
-// number matches a number or a date.
-var number = lazyregexp.New(`^ *[-+]?[0-9][-0-9.,:/ ]*$`)
-
-func all(rows [][]cell, is func([]cell) bool) bool {
-	return !slices.ContainsFunc(rows, func(r []cell) bool { return !is(r) })
+// namesColumns reports whether a row has the usual words of a header.
+func namesColumns(row []cell) bool {
+	return endsIn(row[0], titles) && endsIn(row[1], titles) || endsIn(row[0], valueTitles) || endsIn(row[1], valueTitles)
 }

@@ -30,7 +30,7 @@ func TestNestedFiles(t *testing.T) {
 		"revision.json": {`{"revision":5,"a":1}`, "revision=5|a=1|"},
 		"records.json":  {`{} {"key":"a","value":"1"}`, "a=1|"},
 		"comments.env":  {"# host, port\n\n#A=1", ""},
-		"comments.csv":  {"#a,1\n#b,2\n", "#a=1|#b=2|"},
+		"comments.csv":  {"key,value\n#a,1\n#b,2\n", "#a=1|#b=2|"},
 		"comments.yaml": {"# a: 1\n", ""},
 	} {
 		if got, _, err := read([]byte(tt.file), Options{Name: name}); err != nil || shown(got) != tt.want {

@@ -26,9 +26,9 @@ func TestFilesOfPrograms(t *testing.T) {
 		"a.json json:index":    {`{"a":["x",{"b":[["y"]]}],"c":[],"tls":{}}`, "a/0=x|a/1/b/0/0=y|tls=|"},
 		"windows.env":          {"A=\"x\r\ny\\r\"\r\nB='x\r\ny'\r\n", "A=x\ny\r|B=x\ny|"},
 		"a.env env:unquoted":   {" # a\r\n\nA='x' # $y \r\n  B==\n", "A='x' # $y |B==|"},
-		"labels.csv":           {"//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|"},
+		"labels.csv":           {"key,value\n//a:b,1\n//c:d,2\n", "//a:b=1|//c:d=2|"},
 		"url.env":              {"a = https://b\n", "a=https://b|"},
-		"a.env.csv":            {"A=$b,1\n", "A=$b=1|"},
+		"a.env.csv":            {"key,value\nA=$b,1\n", "A=$b=1|"},
 		"banner.properties":    {"a=1\n#---\n# b\n#---\nb=2\n #---\nc=3\n#----\nd=4", "a=1|b=2|c=3|d=4|"},
 		"separator.properties": {"#---\na=1\n#---\n", "a=1|"},
 	} {

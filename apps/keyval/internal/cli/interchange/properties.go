@@ -27,6 +27,9 @@ func readProperties(in *input, _ *notes, item func(Item, int) error) error {
 		if err != nil {
 			return err
 		}
+		if err := checkNotJoined(entry, line); err != nil {
+			return err
+		}
 		if second := documents.pass(entry, line); second > 0 {
 			return secondProperties(second)
 		}

@@ -8,10 +8,13 @@ import (
 	"compress/gzip"
 	"errors"
 	"io"
+	"strings"
 
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
+	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
 // Text returns r as UTF-8, for a command with the flag -encoding. Invalid text is reported as an [Error].
@@ -25,6 +28,14 @@ func (t textReader) Read(p []byte) (int, error) {
 		err = refusef(wrong.Line, "%s: specify its encoding with -encoding, such as cp1252 or utf-16le", wrong.Reason)
 	}
 	return n, err
+}
+
+// checkNotJoined refuses the byte order mark of a second file. The text begins on the given line.
+func checkNotJoined(text string, line int) error {
+	if at := strings.Index(text, "\ufeff"); at >= 0 {
+		return refusef(line+jsoncheck.Line([]byte(text), at)-1, "unexpected byte-order mark: if these are concatenated files, import them one by one")
+	}
+	return nil
 }
 
 // Incomplete is the line that ends the output of a failed export, so that an import behind it fails
@@ -51,6 +62,9 @@ func (c *completeReader) Read(p []byte) (int, error) {
 // maxWindow limits the memory that a zstd file can make the decoder use.
 const maxWindow = 128 << 20
 
+// redisSnapshot matches the version of an RDB file and the binary byte after it, but no name such as REDIS0_HOST.
+var redisSnapshot = lazyregexp.New(`^REDIS\d{4}[^ -~\s]`)
+
 // decompress returns the decompressed contents of r and the name of the compression, if any. It
 // rejects known binary formats by name.
 func decompress(r *bufio.Reader) (text io.Reader, compression string, err error) {
@@ -71,14 +85,15 @@ func decompress(r *bufio.Reader) (text io.Reader, compression string, err error)
 			return nil, "", refusef(0, "the file is damaged: %v", err)
 		}
 		return decompressReader{z}, "zstd", nil
+	case redisSnapshot().Match(head):
+		return nil, "", refusef(0, "it is a Redis snapshot: import the output of redis-cli --csv HGETALL instead")
 	}
 	for _, other := range []struct{ magic, what string }{
 		{"PK\x03\x04", "a ZIP archive or a spreadsheet: unpack it, or save the sheet as CSV"},
 		{"\xd0\xcf\x11\xe0", "a spreadsheet: save it as CSV"},
-		{"BZh", "compressed with bzip2: decompress it"},
+		{"BZh91AY&SY", "compressed with bzip2: decompress it"},
 		{"\xfd7zXZ", "compressed with xz: decompress it"},
-		{"REDIS0", "a Redis snapshot: import the output of redis-cli --csv HGETALL instead"},
-		{"SQLite format 3", "an SQLite database: export a table as CSV"},
+		{"SQLite format 3\x00", "an SQLite database: export a table as CSV"},
 	} {
 		if bytes.HasPrefix(head, []byte(other.magic)) {
 			return nil, "", refusef(0, "it is %s", other.what)

@@ -33,7 +33,13 @@ func readYAML(in *input, index bool, n *notes, item func(Item, int) error) error
 	if len(text) > maxYAML {
 		return refusef(0, "a YAML file can have at most %dMiB: split it, or convert it to JSON", maxYAML>>20)
 	}
+	if err := checkNotJoined(string(text), 1); err != nil {
+		return err
+	}
 	root, err := parseYAML(text)
+	if err != nil && json.Valid(text) { // JSON is YAML, but the parser lacks its escapes \/ and \ud83d\udc4b
+		return (&document{in: newJSONInput(bytes.NewReader(text)), asked: FormatJSON, format: FormatJSON, index: index, notes: n, item: item}).read()
+	}
 	if err != nil || root == nil {
 		return err
 	}
