@@ -369,7 +369,7 @@ func (m *pastModel) restore() {
 	m.promised, m.settled = next, time.Time{}
 	want, now := maps.Clone(b.keys), m.states[m.quiet.Revision()]
 	maps.DeleteFunc(want, func(key string, kv KeyValue) bool {
-		lock := kv.Lease != 0 && strings.HasPrefix(key, "_locks/")
+		lock := kv.Lease != 0 && (strings.HasPrefix(key, "_locks/") || key == fmt.Sprintf("b/%x", kv.Lease))
 		return lock && b.origin == m.quiet.cluster.id && now[key].CreateRevision != kv.CreateRevision
 	})
 	if r := m.apply(command.RestoreBackup(m.index-1, uint64(len(b.file)), false)); r.Err != nil {
