@@ -67,6 +67,59 @@ func TestDamageIsReportedWhenItIsRead(t *testing.T) {
 	}
 }
 
+// unreadable fails every read with err, unless that is nil.
+type unreadable struct {
+	logstore.Store
+	err error
+}
+
+func (s *unreadable) GetLog(index uint64, log *raft.Log) error {
+	if s.err != nil {
+		return s.err
+	}
+	return s.Store.GetLog(index, log)
+}
+
+func TestFailedRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		index uint64
+		err   error
+		stops bool
+	}{
+		"an I/O error":      {3, errStopped, true},
+		"a gap":             {3, raft.ErrLogNotFound, false},
+		"a deleted entry":   {1, errStopped, false},
+		"a truncated entry": {9, errStopped, false},
+	} {
+		for _, mode := range []Mode{On, Off} {
+			t.Run(fmt.Sprint(name, "/", mode), func(t *testing.T) {
+				disk, d := used(t)
+				s := &unreadable{Store: disk}
+				var reported error
+				opener := func(string, logstore.Options) (logstore.Store, error) { return s, nil }
+				g, err := Opener(opener, Options{Mode: mode, Disk: d, OnFail: func(err error) { reported = err }})("dir", logstore.Options{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer g.Close() //nolint:errcheck // it may have stopped
+				if err := g.DeleteRange(1, 1); err != nil {
+					t.Fatal(err)
+				}
+				s.err = c.err
+				if err := g.GetLog(c.index, new(raft.Log)); !errors.Is(err, c.err) {
+					t.Errorf("got %v, want %v", err, c.err)
+				}
+				if got := contains(reported, "log entry 3 in dir cannot be read"); got != c.stops || (reported != nil) != c.stops {
+					t.Errorf("got the report %v; want one: %t", reported, c.stops)
+				}
+				if errors.Is(reported, ErrDamaged) {
+					t.Errorf("%v counts as damage, so the node would set intact files aside", reported)
+				}
+			})
+		}
+	}
+}
+
 // misdirected returns entry 2, with its valid checksum, in place of entry 3.
 type misdirected struct{ logstore.Store }
 

@@ -23,8 +23,8 @@
 // even though pages were lost. Raft continues after such an error with an incorrect view
 // of its log. The guard reports the first write error through OnFail before returning it.
 // From then on no write reaches the store: each returns an error that wraps the first.
-// Reads still work. OnFail is responsible for ending the process. A damaged entry or a
-// failure to write the mark counts as a failed write.
+// Reads still work. OnFail is responsible for ending the process. An entry that is damaged
+// or cannot be read, or a failure to write the mark, counts as a failed write.
 //
 // # The checksum
 //

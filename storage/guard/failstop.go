@@ -8,7 +8,7 @@ import (
 
 var errClosed = errors.New("log store is closed")
 
-// failStop lets writes through until one fails, or an entry is found damaged.
+// failStop lets writes through until one fails, or an entry is damaged or unreadable.
 type failStop struct {
 	onFail func(error)
 

@@ -38,7 +38,8 @@ type checkedLog struct {
 }
 
 // GetLog reads the entry at index. A damaged entry triggers the fail-stop, because Raft
-// would panic on it or mistake it for a gap.
+// would panic on it or mistake it for a gap. So does a failed read, which a leader would
+// repeat forever while its follower falls behind.
 func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 	err := l.read(index, log)
 	if damaged := (*damageError)(nil); errors.As(err, &damaged) {
@@ -47,8 +48,19 @@ func (l *checkedLog) GetLog(index uint64, log *raft.Log) error {
 			err = errors.Join(err, l.highWater.set(func(r *record) { r.damaged = index }))
 		}
 		l.stop.fail(err)
+	} else if err != nil && !errors.Is(err, raft.ErrLogNotFound) && !l.lacks(index) {
+		// The entry may be intact, so this is not ErrDamaged, and the store may be opened again.
+		err = fmt.Errorf("log entry %d in %s cannot be read: %w: check the disk before you start the node again", index, l.dir, err)
+		l.stop.fail(err)
 	}
 	return err
+}
+
+// lacks reports whether index is known to be outside the log. A store may fail in any way to read an
+// entry that is being deleted.
+func (l *checkedLog) lacks(index uint64) bool {
+	first, last, err := bounds(l.Store)
+	return err == nil && (index < first || index > last)
 }
 
 // remedy tells the operator how to recover from a log that lost data.

@@ -20,9 +20,9 @@ type Options struct {
 	// Mode selects which parts of the guard are enabled; empty means [On].
 	Mode Mode
 
-	// OnFail is called once, with the first error that stops writes: a failed write or a
-	// damaged entry. It runs before the failing call returns, or on one of the guard's
-	// goroutines if a background write of the mark fails. It should end the process.
+	// OnFail is called once, with the first error that stops writes: a failed write, or a
+	// damaged or unreadable entry. It runs before the failing call returns, or on one of the
+	// guard's goroutines if a background write of the mark fails. It should end the process.
 	OnFail func(error)
 
 	// AlsoSync lists additional directories to sync after an unclean stop, such as Raft's
