@@ -330,17 +330,16 @@ func TestAgeOfStaleReads(t *testing.T) {
 	})
 }
 
-// A commit report does not count if its leader has committed nothing yet or is deposed, or if it
-// follows a silence.
+// A commit report does not count if its leader has committed nothing yet or is deposed.
 func TestReportsOfLeaders(t *testing.T) {
 	bubble(t, func(t *testing.T, net *network) {
 		n := net.found()
 		net.put(n, "k", "v")
 		synctest.Wait() // a write is answered before its batch counts as applied
 		applied, term := n.state().Index()
-		counts := func(last time.Time, told commitReport) bool {
-			n.reports.awaited, n.reports.newest, n.reports.last = commitReport{}, commitReport{}, last
-			n.noteCommit(told.at, told)
+		counts := func(told commitReport) bool {
+			n.reports.awaited, n.reports.newest = commitReport{}, commitReport{}
+			n.noteCommit(told)
 			return n.reports.asOf.Load() != nil
 		}
 		now := time.Now()
@@ -350,17 +349,32 @@ func TestReportsOfLeaders(t *testing.T) {
 			{now, term, applied + 1}, // not applied yet
 			{now, term, 0},           // a heartbeat
 		} {
-			if counts(now, told) {
+			if counts(told) {
 				t.Errorf("%+v counts while %d of term %d is applied", told, applied, term)
 			}
 		}
-		if counts(now.Add(-time.Minute), commitReport{now, term, applied}) {
-			t.Error("the first report after a silence counts")
-		}
-		if later := now.Add(time.Second); !counts(now, commitReport{later, term, applied}) {
+		if !counts(commitReport{now, term, applied}) {
 			t.Error("a commit index that is applied does not count")
 		}
 	})
+}
+
+// A follower whose syncs take longer than a heartbeat timeout gets its reports that far apart.
+func TestFollowerWithSlowSyncsIsCurrent(t *testing.T) {
+	for _, sync := range []time.Duration{1200 * time.Millisecond, 3 * time.Second} {
+		bubble(t, func(t *testing.T, net *network) {
+			nodes := net.clusterOnDisks(3)
+			leader, slow := nodes[0], nodes[2]
+			setSync(sync, slow)
+			defer setSync(0, slow)
+			for began := time.Now(); time.Since(began) < 2*maxLeaderless; time.Sleep(200 * time.Millisecond) {
+				net.put(leader, "k", "v")
+				if err := slow.CheckLeader(); err != nil {
+					t.Fatalf("syncs of %v, after %v: %v", sync, time.Since(began), err)
+				}
+			}
+		})
+	}
 }
 
 func TestMinRevision(t *testing.T) {

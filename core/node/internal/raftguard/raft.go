@@ -110,6 +110,7 @@ type Raft struct {
 	detector  detector
 	promises  promises
 	followers followers
+	unstamped arrivals
 	ballot    ballot
 	budgets   sync.Map              // bytes for the next request that catches up, by server id
 	sent      sync.Map              // sentRequest by server id, if invariants are enabled

@@ -215,14 +215,37 @@ func (r *Raft) Stamp(id raft.ServerID, request *raft.AppendEntriesRequest) {
 }
 
 // sendTime returns a time at which request had not been sent yet, or the zero time if none is
-// known. For a leader of an older release, it can only return the time of arrival.
+// known. For a leader of an older release, it can only estimate that from the time of arrival.
 func (r *Raft) sendTime(request *raft.AppendEntriesRequest) time.Time {
 	sent, stamped := attachedTime(request)
 	switch {
+	case IsHeartbeat(request):
+		return time.Time{}
 	case !stamped || rule.Off(rule.SendTime):
-		return time.Now()
+		return r.unstamped.arrive(r.config.Raft.HeartbeatTimeout)
 	case sent.run != r.run:
 		return time.Time{}
 	}
 	return r.began.Add(min(sent.since, time.Since(r.began)))
+}
+
+// arrivals dates the requests that have no time of sending. Only the hook for incoming requests uses it.
+type arrivals struct {
+	last        time.Time
+	ignoreUntil time.Time // zero once a request has been dated again
+}
+
+// arrive returns the current time, or the zero time for a while after a silence: if this process was paused, the
+// request has waited, and its leader may be deposed. Further silences do not extend that while, because a
+// slow disk causes one with each request.
+func (a *arrivals) arrive(silence time.Duration) time.Time {
+	now := time.Now()
+	if now.Sub(a.last) > silence && a.ignoreUntil.IsZero() {
+		a.ignoreUntil = now.Add(silence)
+	}
+	if a.last = now; now.Before(a.ignoreUntil) {
+		return time.Time{}
+	}
+	a.ignoreUntil = time.Time{}
+	return now
 }

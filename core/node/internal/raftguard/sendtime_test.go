@@ -63,7 +63,7 @@ func TestSendTime(t *testing.T) {
 // Members of older releases neither send times nor can read them.
 func TestNoTimesWithOlderReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Raft{run: 1, began: time.Now()}
+		r := &Raft{run: 1, began: time.Now(), config: Config{Raft: &raft.Config{HeartbeatTimeout: time.Second}}}
 		r.NoteReport("n1", time.Now(), raft.RPCHeader{Addr: []byte("node1.example.com:12000")})
 		request := &raft.AppendEntriesRequest{PrevLogEntry: 5, LeaderCommitIndex: 9}
 		attachCommit(request)
@@ -71,9 +71,18 @@ func TestNoTimesWithOlderReleases(t *testing.T) {
 		if got := len(request.Leader); got != toldBytes { //nolint:staticcheck // deprecated, and still sent
 			t.Errorf("the request has %d bytes attached, want %d", got, toldBytes)
 		}
-		time.Sleep(time.Minute)
-		if got := r.sendTime(request); !got.Equal(time.Now()) {
-			t.Errorf("it counts as sent at %v, want its time of arrival", got)
+		for i, step := range []struct {
+			gap   time.Duration
+			dated bool
+		}{
+			{time.Minute, false}, {900 * time.Millisecond, false}, {100 * time.Millisecond, true}, {time.Second, true}, // a pause
+			{1200 * time.Millisecond, false}, {1200 * time.Millisecond, true}, // slow syncs
+			{time.Minute, false},
+		} {
+			time.Sleep(step.gap)
+			if got := r.sendTime(request); step.dated && !got.Equal(time.Now()) || !step.dated && !got.IsZero() {
+				t.Errorf("request %d counts as sent at %v; want its time of arrival: %t", i, got, step.dated)
+			}
 		}
 	})
 }
