@@ -51,9 +51,8 @@ func (n *failingOver) LeaderChange() node.LeaderChange {
 }
 
 func (n *failingOver) Leader() (node.Peer, bool) {
-	n.lookups.Add(1)
 	leader, known := n.fakeNode.Leader()
-	if !known {
+	if n.lookups.Add(1) > 1 && !known { // a write looks once when it arrives, before its first attempt
 		n.failOver()
 	}
 	return leader, known

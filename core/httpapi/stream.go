@@ -19,6 +19,7 @@ import (
 	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -33,6 +34,9 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	header := w.Header()
 	header[contentType] = typeOperations
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering results
+	if forwarded(r) {
+		header.Set(inorder.Header, "true")
+	}
 	h.setCommon(header)
 	common := header.Clone()
 	conn.Reader, conn.results = checkedstream.Accept(r, header, conn.write, func() { h.service.LogDamage(r.RemoteAddr) })

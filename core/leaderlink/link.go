@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/checkedstream"
 	"github.com/forkbikash/keyval/core/internal/failover"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -132,9 +133,10 @@ func (l *Link) Close() { l.cancel() }
 
 // Do sends o to the leader, at most once, and returns the result. A node that is no longer the
 // leader does not forward it, and says so in the result. The error is a [*NotServedError] or, only
-// for operations that may change something, wraps [node.ErrUnknownOutcome]. See also [WithGroup].
+// for operations that may change something, wraps [node.ErrUnknownOutcome]. See also [WithGroup]
+// and package inorder.
 func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
-	if group, isWrite := ctx.Value(groupKey{}).(string); isWrite {
+	if group, isWrite := ctx.Value(groupKey{}).(string); isWrite && inorder.FromContext(ctx) == nil {
 		return l.doInGroup(ctx, leader, o, group)
 	}
 	return l.do(ctx, leader, o, mainLane)
@@ -147,7 +149,8 @@ func (l *Link) do(ctx context.Context, leader node.Peer, o *mux.Operation, in la
 	if !o.Fits() {
 		return nil, &NotServedError{Leader: leader, Reason: TooLong}
 	}
-	if l.diverts(o) {
+	queued := inorder.FromContext(ctx)
+	if queued == nil && l.diverts(o) {
 		in = bulkLane
 	}
 	var err error
@@ -162,11 +165,14 @@ func (l *Link) do(ctx context.Context, leader node.Peer, o *mux.Operation, in la
 			return nil, s.err
 		}
 		var r mux.Result
-		if r, err = s.send(ctx, o); err == nil {
+		if r, err = s.send(ctx, o, queued); err == nil {
 			return &r, nil
 		}
 		if !errors.Is(err, mux.ErrNotStarted) {
 			return nil, l.unanswered(leader, o, err)
+		}
+		if queued != nil { // the writes behind it may be on the next stream already
+			break
 		}
 	}
 	return nil, l.unreachable(leader, err)

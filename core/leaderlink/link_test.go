@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -61,6 +62,7 @@ type leader struct {
 	got     chan mux.Operation
 	results chan mux.Result
 	headers chan http.Header
+	inOrder bool // it understands inorder.Field
 }
 
 func newLeader(t *testing.T) *leader {
@@ -72,6 +74,9 @@ func newLeader(t *testing.T) *leader {
 			return
 		}
 		l.headers <- r.Header
+		if l.inOrder {
+			w.Header().Set(inorder.Header, "true")
+		}
 		w.Header().Set("Content-Type", mux.Type)
 		control := http.NewResponseController(w)
 		_ = control.EnableFullDuplex()
@@ -335,6 +340,39 @@ func TestLargeWriteGetsItsOwnStream(t *testing.T) {
 	send("small/", 1)
 	if streams := len(l.headers); streams != 2 {
 		t.Errorf("got %d streams, want 2", streams)
+	}
+}
+
+// Ordered writes share one stream whatever their size. Only a leader that understands their field gets it.
+func TestOrderedWrites(t *testing.T) {
+	for _, understood := range []bool{true, false} {
+		l := newLeader(t)
+		l.inOrder = understood
+		n := newFake(l.addr)
+		link := New(n, "cluster", nil)
+		defer link.Close()
+		link.stalled.Store(new(time.Now()))
+		var sending sync.WaitGroup
+		sizes := []int{2 * bulkFrom, 1}
+		for _, size := range sizes {
+			queued := make(chan struct{})
+			ctx := inorder.NewContext(WithGroup(t.Context(), "a/"), func() { close(queued) })
+			sending.Go(func() {
+				if _, err := link.Do(ctx, n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a/k", Body: make([]byte, size)}); err != nil {
+					t.Error(err)
+				}
+			})
+			<-queued
+		}
+		for _, size := range sizes {
+			if o := <-l.got; len(o.Body) != size || (string(o.Fields) == inorder.Field) != understood {
+				t.Errorf("got %d bytes with the fields %q; want %d, marked: %t", len(o.Body), o.Fields, size, understood)
+			}
+			l.answer(http.StatusOK, "")
+		}
+		if sending.Wait(); len(l.headers) != 1 {
+			t.Errorf("got %d streams, want 1", len(l.headers))
+		}
 	}
 }
 

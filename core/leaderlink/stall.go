@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -27,11 +28,14 @@ const (
 	divertFor   = time.Minute
 )
 
-// send is [mux.Conn.Do] on an open stream, and records its progress.
-func (s *stream) send(ctx context.Context, o *mux.Operation) (mux.Result, error) {
+// send is [mux.Conn.DoNotify] on an open stream, and records its progress.
+func (s *stream) send(ctx context.Context, o *mux.Operation, queued func()) (mux.Result, error) {
+	if queued != nil && s.conn.Common()[inorder.Header] != nil { // an older leader keeps only the order of a batch
+		o.Fields = append(mux.Fields(inorder.Field), o.Fields...)
+	}
 	s.pending.Add(1)
 	defer s.pending.Add(-1)
-	r, err := s.conn.Do(ctx, o, time.Time{})
+	r, err := s.conn.DoNotify(ctx, o, time.Time{}, queued)
 	if err == nil {
 		s.silence.Store(0)
 		s.answered.Store(true)

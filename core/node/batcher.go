@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/await"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 )
 
 const (
@@ -120,10 +121,14 @@ func (b *batcher) propose(ctx context.Context, commands ...*pb.Command) ([]fsm.R
 	for _, c := range commands {
 		size += command.Size(c)
 	}
-	e, first, claim, err := b.add(ctx, commands, size)
+	queued := inorder.FromContext(ctx)
+	e, first, claim, err := b.add(ctx, commands, size, queued != nil)
 	defer b.release(claim)
 	if err != nil {
 		return nil, err
+	}
+	if queued != nil {
+		queued()
 	}
 	select {
 	case <-e.answered:
@@ -156,12 +161,13 @@ func (e *entry) outcome(ctx context.Context) ([]fsm.Result, error) {
 
 // add appends commands to the last waiting entry, and returns the entry and the position of the
 // first command in it. It applies backpressure to writes: while too many entries are waiting, it
-// blocks until one is sent, or returns ErrBusy when ctx ends.
-func (b *batcher) add(ctx context.Context, commands []*pb.Command, size int) (e *entry, first int, claim claim, err error) {
+// blocks until one is sent, or returns ErrBusy when ctx ends. Ordered commands overtake no others.
+func (b *batcher) add(ctx context.Context, commands []*pb.Command, size int, ordered bool) (e *entry, first int, claim claim, err error) {
 	part := b.fraction(len(commands), size)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	claim, express := b.claim(commands, part)
+	express = express && !ordered
 	b.backlog += part
 	defer func() {
 		if err != nil {

@@ -9,7 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 )
 
 func p99(took []time.Duration) time.Duration {
@@ -56,6 +58,35 @@ func TestFloodPaysForItself(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An ordered write is reported as queued before its commit, and does not take the express lane.
+func TestOrderedWriteOvertakesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := &busyLog{perEntry: 50 * time.Millisecond, most: 100}
+		b := newBatcher(log.apply, log.most, oldest(), new(atomic.Int32))
+		defer closeBatcher(t, b)
+		var writing sync.WaitGroup
+		defer writing.Wait()
+		writing.Go(func() { offer(t, b, "other/k", 100, 20*time.Millisecond, 10) })
+		writing.Go(func() { offer(t, b, "flood/k", 20000, 100*time.Microsecond, 10) })
+		time.Sleep(1500 * time.Millisecond)
+		var queued, ordered, ordinary time.Time
+		put := command.Write(command.Put([]byte("light/k"), nil))
+		var both sync.WaitGroup
+		both.Go(func() {
+			_, _ = b.propose(inorder.NewContext(t.Context(), func() { queued = time.Now() }), put)
+			ordered = time.Now()
+		})
+		both.Go(func() {
+			time.Sleep(2 * log.perEntry)
+			_, _ = b.propose(t.Context(), put)
+			ordinary = time.Now()
+		})
+		if both.Wait(); queued.IsZero() || !queued.Before(ordered) || !ordinary.Before(ordered) {
+			t.Errorf("it was queued at %v and answered at %v, and a later express write at %v", queued, ordered, ordinary)
+		}
+	})
 }
 
 // When all disks get slow, larger entries keep up with the writes of two prefixes.

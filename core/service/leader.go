@@ -48,32 +48,28 @@ func (c *Caller) Serve(ctx context.Context, changes iter.Seq[fsm.Range], call Ca
 	}
 	t := turnIn(ctx)
 	if t == nil && changes != nil {
-		t = c.s.order.arrive(changes)
+		t = c.s.order.arrive(changes, 1)
 		defer t.end()
 	}
 	var retry, begun bool
 	var unknown error // of an idempotent call
-	ready := func(leader string) error {
-		if err := t.await(ctx, c.s.cfg.Node.Term(), leader); err != nil {
-			return err
-		}
-		if call.Abandoned != nil && call.Abandoned(retry) {
-			return ErrAbandoned
-		}
-		return nil
-	}
+	abandoned := func() bool { return call.Abandoned != nil && call.Abandoned(retry) }
 	here := func(ctx context.Context) error {
-		if err := ready(""); err != nil {
-			return err
-		}
-		begun, retry = call.HasSteps, retry || call.Name == "" // a leader that refers a call elsewhere has failed
-		return call.Here(ctx)
+		return t.attempt(ctx, "", 1, func(ctx context.Context) error {
+			if abandoned() {
+				return ErrAbandoned
+			}
+			begun, retry = call.HasSteps, retry || call.Name == "" // a leader that refers a call elsewhere has failed
+			return call.Here(ctx)
+		})
 	}
 	elsewhere := func(ctx context.Context, leader node.Peer, refer bool) error {
-		if err := ready(leader.ID); err != nil {
-			return err
-		}
-		return call.Elsewhere(withGroup(ctx, changes), leader, refer)
+		return t.attempt(ctx, leader.ID, 1, func(ctx context.Context) error {
+			if abandoned() {
+				return ErrAbandoned
+			}
+			return call.Elsewhere(withGroup(ctx, changes), leader, refer)
+		})
 	}
 	err := c.s.Retry(ctx, call.Patient, func() (again bool, err error) {
 		begun = false
@@ -133,7 +129,7 @@ func (s *Service) Retry(ctx context.Context, patient bool, try func() (again boo
 
 // FoundNoLeader reports whether a call has had no effect, and a new leader could serve it.
 func FoundNoLeader(err error) bool {
-	if err == nil || errors.Is(err, node.ErrUnknownOutcome) || errors.Is(err, ErrAbandoned) {
+	if err == nil || errors.Is(err, node.ErrUnknownOutcome) || errors.Is(err, ErrAbandoned) || errors.Is(err, errOvertaken) {
 		return false
 	}
 	if e, is := errors.AsType[*leaderlink.NotServedError](err); is {

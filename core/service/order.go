@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"container/list"
 	"context"
 	"fmt"
@@ -9,85 +8,84 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/await"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // A client that gives up on a write may then send a newer value. Behind a proxy the node does not learn that,
 // and still sends the first write to the next leader. It must not land after the second.
 //
-// So when the leader changes or an attempt finds none, all open writes count as delayed. A write is not sent until
-// the delayed writes that arrived before it and may change the same keys have ended. Its own client may give up
-// meanwhile, so it counts as delayed too. Writes to other keys do not wait, and outside an election a write only
-// enters and leaves a list.
+// So the writes that are open when the leader changes, or when an attempt finds none, count as delayed. Later
+// writes to the same keys follow them, and count as delayed too if they have to wait. Writes to other keys do not
+// wait, and outside an election a write only enters and leaves a list.
 //
-// Each place in such a queue costs a commit, so that of a busy key would never end. A long or slow queue therefore
-// hurries: it sends the writes that arrived at almost the same time together, and ends once it has caught up.
+// The first write of such a queue goes alone, and finds the leader. The others are pipelined (see package inorder),
+// so a queue of any length takes two commits.
 
-const (
-	// A queue hurries if it exceeds maxPlaces, or still exists maxDrain after its first write has ended.
-	maxPlaces = 128
-	maxDrain  = time.Second
-	// Writes that arrive within concurrentWithin are concurrent. No client gives up that soon.
-	concurrentWithin = 50 * time.Millisecond
-	// If commits take longer than that, a queue catches up only because the interval grows, to the time since
-	// the election divided by catchUpDivisor.
-	catchUpDivisor = 16
+var (
+	errDelayed   = fmt.Errorf("%w: an earlier write to the same keys is still waiting for one", node.ErrNoLeader)
+	errOvertaken = fmt.Errorf("%w: the write is not sent to the next one, because it could replace a later write", node.ErrNoLeader)
 )
 
-var errDelayed = fmt.Errorf("%w: an earlier write to the same keys is still waiting for one", node.ErrNoLeader)
-
-// writeOrder orders the open writes of a node's own clients. Its zero value is ready for use.
+// writeOrder orders the open writes of a node's own clients.
 type writeOrder struct {
-	mu     sync.Mutex
-	term   uint64    // of the last attempt
-	leader string    // to which a write was last forwarded
-	open   list.List // of the turns that are not delayed, in the order of their arrival
-	failed time.Time // when the open turns were last delayed
+	node interface {
+		Term() uint64
+		Leader() (node.Peer, bool)
+	}
+
+	mu       sync.Mutex
+	term     uint64
+	leader   string    // the last that was known
+	open     list.List // of the turns that are not delayed, in the order of their arrival
+	pipeline *pipeline // nil until it is needed
 
 	keys   map[string]*turn      // the last delayed turn of each key
 	ranges map[*turn][]fsm.Range // the delayed turns that change ranges
+}
+
+// A pipeline is a sequence of attempts that reach one leader in order. It takes no more once the leader changes,
+// or one of them finds none. The order's lock guards it.
+type pipeline struct {
+	begun, ended int // attempts
+	served       int // the number of the last attempt that may have had an effect
+	idle         await.Signal
 }
 
 // A turn is the place of one write, or of a batch that arrived together. A nil *turn never waits.
 type turn struct {
 	order   *writeOrder
 	changes iter.Seq[fsm.Range]
+	writes  int
+	moved   await.Signal // one of its writes was queued, or it has ended
 
 	// These are guarded by order.mu.
-	arrived time.Time     // or when the first of the turns that are concurrent with it did
 	place   *list.Element // in order.open; nil if the turn is delayed
 	behind  []*turn       // the delayed turns before it
-	after   []*turn       // the last turns before it that are not concurrent with it
-	queue   *queue        // nil unless it is delayed, or behind a delayed turn
-	length  int           // of the queue before it
+	follows bool          // it is not the first of its queue
+	ended   bool
 	keys    []string
 	done    chan struct{} // of a delayed turn; closed once it and those before it have ended
+
+	sentIn   *pipeline
+	queued   int // how many of its writes sentIn has
+	failedIn *pipeline
+	failedAt int // the number of its first attempt in failedIn that found no leader
 }
 
-// A queue is shared by the turns that follow each other.
-type queue struct {
-	hurried chan struct{} // closed once concurrent turns no longer wait for each other
-	hurry   func()        // closes it
-}
-
-func newQueue() *queue {
-	hurried := make(chan struct{})
-	return &queue{hurried, sync.OnceFunc(func() { close(hurried) })}
-}
-
-// arrive returns the turn of a write. The caller must end it.
-func (o *writeOrder) arrive(changes iter.Seq[fsm.Range]) *turn {
-	t := &turn{order: o, changes: changes, arrived: time.Now()}
+// arrive returns the turn of some writes. The caller must end it.
+func (o *writeOrder) arrive(changes iter.Seq[fsm.Range], writes int) *turn {
+	t := &turn{order: o, changes: changes, writes: writes}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.keys)+len(o.ranges) > 0 {
-		t.follow(o.conflicts(t))
+	if o.checkLeader(); len(o.keys)+len(o.ranges) > 0 {
+		t.follow()
 	}
-	if slices.ContainsFunc(t.behind, func(earlier *turn) bool { return !earlier.hasCaughtUp() }) {
+	if t.blocker() != nil {
 		o.enqueue(t)
 	} else {
 		t.place = o.open.PushBack(t)
@@ -95,18 +93,33 @@ func (o *writeOrder) arrive(changes iter.Seq[fsm.Range]) *turn {
 	return t
 }
 
-// hasCaughtUp reports whether the queue of a delayed turn hurries, and has reached that turn.
-func (t *turn) hasCaughtUp() bool {
-	return isClosed(t.queue.hurried) && !slices.ContainsFunc(t.after, func(earlier *turn) bool { return !isClosed(earlier.done) })
+// checkLeader delays the open writes if the leader has changed. A node whose disk hangs follows a new leader
+// before it has saved the new term.
+func (o *writeOrder) checkLeader() {
+	leader, known := o.node.Leader()
+	if !known {
+		leader.ID = o.leader
+	}
+	if term := o.node.Term(); term != o.term || leader.ID != o.leader {
+		o.term, o.leader, o.pipeline = term, leader.ID, nil
+		o.delayAll()
+	}
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
+// delayAll marks all open writes as delayed.
+func (o *writeOrder) delayAll() {
+	for o.open.Len() > 0 {
+		t := o.open.Remove(o.open.Front()).(*turn)
+		t.place, t.sentIn = nil, nil // it was not sent in order with the turns that it follows from now on
+		t.follow()
+		o.enqueue(t)
 	}
+}
+
+// follow puts t behind the delayed turns that may change the same keys.
+func (t *turn) follow() {
+	t.behind = t.order.conflicts(t)
+	t.follows = t.follows || len(t.behind) > 0
 }
 
 // conflicts returns the delayed turns that t must follow. They in turn follow any others.
@@ -131,39 +144,10 @@ func (o *writeOrder) conflicts(t *turn) []*turn {
 	return slices.Collect(maps.Keys(found))
 }
 
-// follow puts t behind delayed turns.
-func (t *turn) follow(behind []*turn) {
-	after, arrived := map[*turn]bool{}, t.arrived
-	within := max(concurrentWithin, arrived.Sub(t.order.failed)/catchUpDivisor)
-	t.length, t.queue = 0, nil
-	for _, earlier := range behind {
-		if earlier.length >= t.length {
-			t.length, t.queue = earlier.length+1, earlier.queue
-		}
-		if arrived.Sub(earlier.arrived) >= within {
-			after[earlier] = true
-			continue
-		}
-		for _, before := range earlier.after {
-			after[before] = true
-		}
-		if earlier.arrived.Before(t.arrived) {
-			t.arrived = earlier.arrived
-		}
-	}
-	t.behind, t.after = behind, slices.Collect(maps.Keys(after))
-	if t.length >= maxPlaces {
-		t.queue.hurry()
-	}
-}
-
 // enqueue makes later writes to the keys of t follow it.
 func (o *writeOrder) enqueue(t *turn) {
 	if o.keys == nil {
 		o.keys, o.ranges = map[string]*turn{}, map[*turn][]fsm.Range{}
-	}
-	if t.queue == nil {
-		t.queue = newQueue()
 	}
 	t.done = make(chan struct{})
 	for r := range t.changes {
@@ -175,14 +159,32 @@ func (o *writeOrder) enqueue(t *turn) {
 	}
 }
 
-// delayAll marks all open writes as delayed.
-func (o *writeOrder) delayAll() {
-	o.failed = time.Now()
-	for o.open.Len() > 0 {
-		t := o.open.Remove(o.open.Front()).(*turn)
-		t.place = nil
-		t.follow(o.conflicts(t))
-		o.enqueue(t)
+// blocker returns a turn that t could still overtake, or nil.
+func (t *turn) blocker() *turn {
+	t.skipEnded()
+	for _, earlier := range t.behind {
+		if earlier.sentIn == nil || earlier.sentIn != t.order.pipeline || earlier.queued < earlier.writes {
+			return earlier
+		}
+	}
+	return nil
+}
+
+// skipEnded replaces the turns before t that have ended with those that they followed.
+func (t *turn) skipEnded() {
+	if !slices.ContainsFunc(t.behind, func(earlier *turn) bool { return earlier.ended }) {
+		return
+	}
+	seen, next := map[*turn]bool{}, t.behind
+	for t.behind = nil; len(next) > 0; next = next[1:] {
+		switch earlier := next[0]; {
+		case seen[earlier]:
+		case earlier.ended:
+			next = append(next, earlier.behind...)
+		default:
+			t.behind = append(t.behind, earlier)
+		}
+		seen[next[0]] = true
 	}
 }
 
@@ -196,42 +198,98 @@ func (t *turn) delay() {
 	t.order.delayAll()
 }
 
-// await waits until an attempt of t may begin. Leader is empty if this node makes it itself. A node whose
-// disk hangs follows a new leader before it has saved the new term.
-func (t *turn) await(ctx context.Context, term uint64, leader string) error {
+// attempt calls send for some writes of t, once they cannot overtake an earlier one. Leader is where send
+// forwards them, or empty.
+func (t *turn) attempt(ctx context.Context, leader string, writes int, send func(context.Context) error) (err error) {
 	if t == nil {
-		return nil
+		return send(ctx)
 	}
+	p, number, err := t.begin(ctx, leader)
+	if err != nil {
+		return err
+	}
+	if p == nil {
+		return send(ctx)
+	}
+	o, queued := t.order, false
+	defer func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		switch {
+		case !queued:
+		case FoundNoLeader(err):
+			t.fail(p, number)
+		default:
+			p.served = max(p.served, number)
+		}
+		if p.ended++; p.ended == p.begun {
+			p.idle.Send()
+		}
+	}()
+	return send(inorder.NewContext(ctx, func() {
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		if queued = true; t.sentIn == p {
+			t.queued += writes
+			t.moved.Send()
+		}
+	}))
+}
+
+// begin waits until an attempt may begin, and returns its number in the pipeline, unless it needs none.
+func (t *turn) begin(ctx context.Context, leader string) (_ *pipeline, number int, err error) {
 	o := t.order
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if leader = cmp.Or(leader, o.leader); term > o.term || leader != o.leader {
-		o.term, o.leader = max(term, o.term), leader
-		o.delayAll()
-	}
-	for len(t.behind) > 0 {
-		place, behind, after, q := t.place, t.behind, t.after, t.queue
-		o.mu.Unlock()
-		err := cmp.Or(awaitTurns(ctx, after, nil), awaitTurns(ctx, behind, q.hurried))
-		o.mu.Lock()
-		if err != nil || t.place == place { // otherwise it was delayed meanwhile, and may follow other turns now
-			return err
+	for err == nil {
+		o.checkLeader()
+		switch earlier, failed := t.blocker(), t.failedIn; {
+		case !t.follows:
+			return nil, 0, nil
+		case failed != nil && failed.served > t.failedAt:
+			err = errOvertaken
+		case failed != nil && failed.ended < failed.begun: // the attempts behind it may yet be served
+			err = o.wait(ctx, &failed.idle)
+		case earlier != nil:
+			err = o.wait(ctx, &earlier.moved)
+		case leader != "" && leader != o.leader: // it was replaced meanwhile
+			err = errDelayed
+		default:
+			if o.pipeline == nil {
+				o.pipeline = new(pipeline)
+			}
+			if t.sentIn != o.pipeline {
+				t.sentIn, t.queued = o.pipeline, 0
+			}
+			o.pipeline.begun++
+			return o.pipeline, o.pipeline.begun, nil
 		}
 	}
-	return nil
+	return nil, 0, err
 }
 
-// awaitTurns waits until the turns have ended, or skip is closed.
-func awaitTurns(ctx context.Context, turns []*turn, skip <-chan struct{}) error {
-	for _, t := range turns {
-		select {
-		case <-t.done:
-		case <-skip:
-		case <-ctx.Done():
-			return errDelayed
-		}
+// wait releases the lock until s is sent.
+func (o *writeOrder) wait(ctx context.Context, s *await.Signal) error {
+	sent := s.Next()
+	o.mu.Unlock()
+	defer o.mu.Lock()
+	select {
+	case <-sent:
+		return nil
+	case <-ctx.Done():
+		return errDelayed
 	}
-	return nil
+}
+
+// fail records that an attempt of t was queued in p, and has found no leader.
+func (t *turn) fail(p *pipeline, number int) {
+	if t.failedIn != p || number < t.failedAt {
+		t.failedIn, t.failedAt = p, number
+	}
+	if o := t.order; o.pipeline == p {
+		o.pipeline = nil
+		o.delayAll()
+	}
 }
 
 // end must be called once t makes no further attempt.
@@ -243,13 +301,13 @@ func (t *turn) end() {
 		o.open.Remove(t.place)
 		return
 	}
-	if len(t.behind) == 0 {
-		time.AfterFunc(maxDrain, t.queue.hurry)
-	}
+	t.skipEnded()
+	t.ended = true
+	t.moved.Send()
 	go t.release(t.behind)
 }
 
-// release lets later writes follow t. It may have ended before its own turn had come.
+// release forgets t. It may have ended before its own turn had come.
 func (t *turn) release(behind []*turn) {
 	for _, earlier := range behind {
 		<-earlier.done
@@ -263,7 +321,7 @@ func (t *turn) release(behind []*turn) {
 		}
 	}
 	delete(o.ranges, t)
-	t.behind, t.after = nil, nil // or a chain would keep all its turns in memory
+	t.behind = nil // or a chain would keep all its turns in memory
 	close(t.done)
 }
 
@@ -277,7 +335,7 @@ func turnIn(ctx context.Context) *turn {
 // OrderBatch gives a client's writes that have arrived together one place among the node's writes. Pass the
 // context to [Service.ProposeAll] and, if that has had no effect, to [Caller.Serve] for each write. Then call end.
 func (s *Service) OrderBatch(ctx context.Context, commands []*commandpb.Command) (_ context.Context, end func()) {
-	t := s.order.arrive(ChangesOf(commands...))
+	t := s.order.arrive(ChangesOf(commands...), len(commands))
 	return context.WithValue(ctx, turnKey{}, t), t.end
 }
 

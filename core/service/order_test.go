@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"testing"
@@ -11,24 +12,76 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inorder"
+	"github.com/forkbikash/keyval/core/node"
 )
 
-// mustWait reports whether an attempt of t, in a term and to a leader, has to wait.
-func mustWait(t *turn, term uint64, leader string) bool {
+// ledOrder is an order with its node, which starts with the leader n1 in term 1.
+type ledOrder struct {
+	writeOrder
+	nowTerm   uint64
+	nowLeader string
+}
+
+func newOrder() *ledOrder {
+	o := &ledOrder{nowTerm: 1, nowLeader: "n1"}
+	o.node = o
+	return o
+}
+
+func (o *ledOrder) Term() uint64              { return o.nowTerm }
+func (o *ledOrder) Leader() (node.Peer, bool) { return node.Peer{ID: o.nowLeader}, o.nowLeader != "" }
+
+func (o *ledOrder) elect(term uint64, leader string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.nowTerm, o.nowLeader = term, leader
+}
+
+func (o *ledOrder) write(changes ...fsm.Range) *turn { return o.arrive(slices.Values(changes), 1) }
+
+// queue returns delayed turns of one key, of the given numbers of writes. The first of their queue has ended.
+func (o *ledOrder) queue(writes ...int) (turns []*turn) {
+	first := o.write(keyA)
+	defer first.end()
+	first.delay()
+	for _, n := range writes {
+		turns = append(turns, o.arrive(slices.Values([]fsm.Range{keyA}), n))
+	}
+	return turns
+}
+
+var keyA = fsm.Single("x/a")
+
+// try makes an attempt of t that sends nothing, and returns why it may not begin.
+func try(t *turn, leader string) error {
 	synctest.Wait() // for the turns that have ended
 	ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
-	return t.await(ctx, term, leader) != nil
+	return t.attempt(ctx, leader, 1, func(context.Context) error { return nil })
 }
 
-// settledOrder returns an order whose writes go to n1 in term 1, and a function that begins one.
-func settledOrder() (*writeOrder, func(...fsm.Range) *turn) {
-	o := &writeOrder{term: 1, leader: "n1"}
-	return o, func(changes ...fsm.Range) *turn { return o.arrive(slices.Values(changes)) }
+func mustWait(t *turn) bool { return errors.Is(try(t, ""), errDelayed) }
+
+// send queues a write of a turn, and returns the function that ends its attempt.
+func send(t *testing.T, turn *turn) (answer func(error)) {
+	t.Helper()
+	answers := make(chan error)
+	go turn.attempt(t.Context(), "", 1, func(ctx context.Context) error { //nolint:errcheck // it is the answer
+		if queued := inorder.FromContext(ctx); queued != nil {
+			queued()
+		}
+		return <-answers
+	})
+	synctest.Wait()
+	return func(err error) {
+		answers <- err
+		synctest.Wait()
+	}
 }
 
 func TestWhichWritesWait(t *testing.T) {
-	a, b, folder := fsm.Single("x/a"), fsm.Single("y"), fsm.Prefix("x/")
+	a, b, folder := keyA, fsm.Single("y"), fsm.Prefix("x/")
 	for name, c := range map[string]struct {
 		first, second []fsm.Range
 		term          uint64
@@ -36,7 +89,6 @@ func TestWhichWritesWait(t *testing.T) {
 		failed, want  bool
 	}{
 		"no election":              {[]fsm.Range{a}, []fsm.Range{a}, 1, "n1", false, false},
-		"no election, on leader":   {[]fsm.Range{a}, []fsm.Range{a}, 1, "", false, false},
 		"a new term":               {[]fsm.Range{a}, []fsm.Range{a}, 2, "", false, true},
 		"a leader before its term": {[]fsm.Range{a}, []fsm.Range{a}, 1, "n3", false, true},
 		"a failed attempt":         {[]fsm.Range{a}, []fsm.Range{a}, 1, "n1", true, true},
@@ -49,20 +101,21 @@ func TestWhichWritesWait(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				o, arrive := settledOrder()
-				first := arrive(c.first...)
+				o := newOrder()
+				first := o.write(c.first...)
 				if c.failed {
 					first.delay()
 				}
-				second := arrive(c.second...)
-				if got := mustWait(second, c.term, c.leader); got != c.want {
+				second := o.write(c.second...)
+				o.elect(c.term, c.leader)
+				if got := mustWait(second); got != c.want {
 					t.Errorf("the second write waits: %t, want %t", got, c.want)
 				}
-				if mustWait(first, c.term, c.leader) {
+				if mustWait(first) {
 					t.Error("the first write waits for the second")
 				}
 				first.end()
-				if mustWait(second, c.term, c.leader) {
+				if mustWait(second) {
 					t.Error("the second write waits after the first has ended")
 				}
 				second.end()
@@ -74,142 +127,151 @@ func TestWhichWritesWait(t *testing.T) {
 	}
 }
 
-func TestWriteThatGivesUpKeepsItsPlace(t *testing.T) {
+func TestFirstWriteOfTermIsNotDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, arrive := settledOrder()
-		key := fsm.Single("a")
-		first, second, third := arrive(key), arrive(key), arrive(key)
-		first.delay()
-		second.end()
-		if !mustWait(third, 1, "n1") {
-			t.Error("the third write overtakes the first")
+		o := newOrder()
+		o.write(keyA).end()
+		o.elect(2, "n2")
+		first, second := o.write(keyA), o.write(keyA)
+		if mustWait(first) || mustWait(second) {
+			t.Error("a write that arrived after the election waits")
 		}
-		first.end()
-		third.end()
 	})
 }
 
-// Behind a busy key's queue, later writes wait so long that their clients may give up too. They keep their order,
-// and the queue ends although commits are slower than the writes arrive.
+func TestWriteThatGivesUpKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turns := newOrder().queue(1, 1, 1)
+		turns[1].end()
+		if !mustWait(turns[2]) {
+			t.Error("the third write overtakes the first")
+		}
+		answer := send(t, turns[0])
+		if mustWait(turns[2]) {
+			t.Error("the third write waits, although the first is queued")
+		}
+		answer(nil)
+		turns[0].end()
+	})
+}
+
+func TestBatchIsQueuedWithItsLastWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turns := newOrder().queue(2, 1)
+		defer send(t, turns[0])(nil)
+		if !mustWait(turns[1]) {
+			t.Error("a write overtakes half of a batch")
+		}
+		defer send(t, turns[0])(nil)
+		if mustWait(turns[1]) {
+			t.Error("a write waits for a batch that is queued")
+		}
+	})
+}
+
+// However slow the commits are, a queue keeps its order and ends after two.
 func TestQueueOfBusyKey(t *testing.T) {
-	const (
-		interval = 10 * time.Millisecond
-		election = time.Second
-		timeout  = 500 * time.Millisecond // of a client
-	)
-	for _, commit := range []time.Duration{time.Millisecond, 20 * time.Millisecond, 100 * time.Millisecond} {
+	const interval, election = 10 * time.Millisecond, time.Second
+	for _, commit := range []time.Duration{time.Millisecond, 120 * time.Millisecond, time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			o, arrive := settledOrder()
-			began := time.Now()
-			sent := make([]time.Duration, 2000)
+			o, began := newOrder(), time.Now()
 			var writes sync.WaitGroup
-			for i := range sent {
-				turn := arrive(fsm.Single("a"))
+			var sent []int // guarded by o.mu
+			for i := range 500 {
+				turn := o.write(keyA)
+				if i == 0 {
+					turn.delay()
+				}
 				writes.Go(func() {
 					defer turn.end()
+					due := max(time.Since(began), election+commit)
 					time.Sleep(election - time.Since(began))
-					if err := turn.await(t.Context(), 2, "n2"); err != nil {
-						t.Error(err)
+					err := turn.attempt(t.Context(), "n1", 1, func(ctx context.Context) error {
+						o.mu.Lock()
+						sent = append(sent, i)
+						o.mu.Unlock()
+						if queued := inorder.FromContext(ctx); queued != nil {
+							queued()
+						}
+						time.Sleep(commit)
+						return nil
+					})
+					if got := time.Since(began); err != nil || got > due+commit {
+						t.Errorf("commits of %v: write %d ended at %v with %v, want success by %v", commit, i, got, err, due+commit)
 					}
-					sent[i] = time.Since(began)
-					time.Sleep(commit)
 				})
 				time.Sleep(interval)
+				synctest.Wait()
 			}
 			if o.mu.Lock(); len(o.keys) > 0 {
 				t.Errorf("commits of %v: the queue has not ended", commit)
 			}
 			o.mu.Unlock()
-			writes.Wait()
-			for i, next := range sent[timeout/interval:] {
-				if next < sent[i]+commit {
-					t.Fatalf("commits of %v: write %d is sent at %v, and its client's next at %v", commit, i, sent[i], next)
-				}
-			}
-			if last := len(sent) - 1; sent[last] != time.Duration(last)*interval {
-				t.Errorf("commits of %v: the last write has waited until %v", commit, sent[last])
+			if writes.Wait(); !slices.IsSorted(sent) {
+				t.Errorf("commits of %v: the writes were sent in the order %v", commit, sent)
 			}
 		})
 	}
 }
 
-// Writes that wait for the end of a queue without joining it get their places at the next election.
-func TestElectionAtEndOfQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, arrive := settledOrder()
-		key := fsm.Single("a")
-		last := arrive(key)
-		last.delay()
-		last.queue.hurry()
-		time.Sleep(concurrentWithin)
-		first := arrive(key)
-		time.Sleep(concurrentWithin)
-		second := arrive(key)
-		sent := make(chan struct{})
-		go func() {
-			defer close(sent)
-			_ = second.await(t.Context(), 1, "n1")
-		}()
-		synctest.Wait()
-		last.delay()
-		last.end()
-		if synctest.Wait(); isClosed(sent) {
-			t.Error("the second write overtakes the first")
-		}
-		first.end()
-		<-sent
-		second.end()
-	})
-}
-
-// An election may delay hundreds of writes to one key, and a commit may be slow. They must not need one each.
-func TestQueueSendsConcurrentWritesTogether(t *testing.T) {
-	for name, c := range map[string]struct {
-		writes          int
-		election, drain time.Duration
-		want            bool
-	}{
-		"short":         {maxPlaces - 1, 0, maxDrain / 2, false},
-		"long election": {10, 2 * maxDrain, 0, false},
-		"long":          {500, 0, 0, true},
-		"slow":          {10, 0, maxDrain, true},
+// A pipelined write is sent again only once it is known that none behind it has had an effect.
+func TestPipelinedWriteFindsNoLeader(t *testing.T) {
+	for name, c := range map[string]struct{ second, want error }{
+		"the next is served":       {nil, errOvertaken},
+		"the next may be":          {node.ErrUnknownOutcome, errOvertaken},
+		"the next finds no leader": {node.ErrNoLeader, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				_, arrive := settledOrder()
-				var turns []*turn
-				for range c.writes {
-					turns = append(turns, arrive(fsm.Single("a")))
+				o := newOrder()
+				turns := o.queue(1, 1)
+				first, second := send(t, turns[0]), send(t, turns[1])
+				first(node.ErrNoLeader)
+				if !mustWait(turns[0]) {
+					t.Error("the first write is sent again while the second is in flight")
 				}
-				time.Sleep(concurrentWithin)
-				later := arrive(fsm.Single("a"))
-				other, nextOther := arrive(fsm.Single("b")), arrive(fsm.Single("b"))
-				later.delay()
-				time.Sleep(c.election)
-				turns[0].end()
-				time.Sleep(c.drain)
-
-				if got := !mustWait(turns[len(turns)-1], 1, "n1"); got != c.want {
-					t.Errorf("the writes that arrived together are sent together: %t, want %t", got, c.want)
+				if !mustWait(o.write(keyA)) {
+					t.Error("a new write overtakes the first")
 				}
-				if !mustWait(nextOther, 1, "n1") {
-					t.Error("the queue of another key has lost its order")
-				}
-				for i, turn := range slices.Backward(turns[1:]) {
-					if !mustWait(later, 1, "n1") {
-						t.Errorf("a later write overtakes write %d", i+1)
-					}
-					turn.end()
-				}
-				if mustWait(later, 1, "n1") {
-					t.Error("the later write waits after all others have ended")
-				}
-				for _, turn := range []*turn{later, other, nextOther} {
-					turn.end()
+				second(c.second)
+				if err := try(turns[0], ""); !errors.Is(err, c.want) || FoundNoLeader(err) {
+					t.Errorf("the next attempt of the first write: got %v, want %v, which is final", err, c.want)
 				}
 			})
 		})
 	}
+}
+
+func TestPipelineEndsWithItsLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOrder()
+		turns := o.queue(1, 1)
+		answer := send(t, turns[0])
+		o.elect(2, "n2")
+		if !mustWait(turns[1]) {
+			t.Error("a write overtakes one that was sent to the former leader")
+		}
+		answer(nil)
+		turns[0].end()
+		if err := try(turns[1], "n1"); !FoundNoLeader(err) {
+			t.Errorf("an attempt at the former leader: got %v, want it routed again", err)
+		}
+	})
+}
+
+// Writes that follow a queue without waiting get their places at the next failure.
+func TestElectionAtEndOfQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := newOrder()
+		last := o.queue(1)[0]
+		defer send(t, last)(nil)
+		first, second := o.write(keyA), o.write(keyA)
+		defer send(t, second)(nil)
+		first.delay()
+		if !mustWait(o.write(keyA)) {
+			t.Error("a third write overtakes the first")
+		}
+	})
 }
 
 func TestChangesOf(t *testing.T) {

@@ -93,11 +93,12 @@ func (c *Caller) actor(ctx context.Context, as *access.User) (user uint64, crede
 
 // ProposeAll proposes a batch of commands, each with what [Caller.BatchSender] has returned.
 // The context of a client's batch must come from [Service.OrderBatch].
-func (s *Service) ProposeAll(ctx context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
-	if err := turnIn(ctx).await(ctx, s.cfg.Node.Term(), ""); err != nil {
-		return nil, err
-	}
-	return s.cfg.Node.ProposeAll(ctx, commands)
+func (s *Service) ProposeAll(ctx context.Context, commands []*commandpb.Command) (results []fsm.Result, err error) {
+	err = turnIn(ctx).attempt(ctx, "", len(commands), func(ctx context.Context) (err error) {
+		results, err = s.cfg.Node.ProposeAll(ctx, commands)
+		return err
+	})
+	return results, err
 }
 
 // ReadBarrier waits until this node's state satisfies o. Check permissions afterwards, so that the

@@ -111,7 +111,7 @@ func New(c Config) *Service {
 	s := &Service{cfg: c, tokenCache: newTokenCache(), background: newBackground()}
 	s.link = leaderlink.New(c.Node, c.ClusterID, c.Dial)
 	s.link.UsePeerPort(c.PeerPort)
-	s.writes = inflight.Of(c.Node)
+	s.writes, s.order.node = inflight.Of(c.Node), c.Node
 	s.retrier.Node, s.retrier.Electing = c.Node, s.writes.Electing
 	s.watches = watch.NewHub(c.Node, c.Watches)
 	s.revoker = newRevoker(s)

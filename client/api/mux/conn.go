@@ -106,11 +106,20 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 // or, if until is not zero, until that time, and then returns [context.DeadlineExceeded]. That
 // is cheaper than a context with a deadline.
 func (c *Conn) Do(ctx context.Context, o *Operation, until time.Time) (Result, error) {
+	return c.DoNotify(ctx, o, until, nil)
+}
+
+// DoNotify is like [Conn.Do], and calls queued, unless that is nil, once the operation has its place in
+// the stream.
+func (c *Conn) DoNotify(ctx context.Context, o *Operation, until time.Time, queued func()) (Result, error) {
 	w := c.spare.Get().(*waiter)
 	if err := c.begin(o, w, until); err != nil {
 		return Result{}, err
 	}
 	c.wake.Signal()
+	if queued != nil {
+		queued()
+	}
 	select {
 	case <-w.done:
 	case <-ctx.Done():

@@ -2,6 +2,7 @@ package opstream
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 )
 
 // stream is one connection. It serves its operations concurrently, each like a separate request.
@@ -26,6 +28,7 @@ type stream struct {
 	serving   sync.WaitGroup
 	proposals chan *plainWrites // to the goroutine that runs proposeLoop, if it is idle
 	reserved  atomic.Int64      // bytes of the server's memory reserved for operation bodies
+	queued    chan struct{}     // closed once the last ordered operation cannot be overtaken; only read uses it
 
 	mu      sync.Mutex
 	changed *sync.Cond // signals changes to the fields below
@@ -98,15 +101,37 @@ func (s *stream) read() error {
 			}
 			continue
 		}
+		ordered := false
+		if s.relays {
+			o.Fields, ordered = bytes.CutPrefix(o.Fields, []byte(inorder.Field))
+		}
 		ctx, alone := s.api.Alone(s.ctx, &o)
-		if !alone && s.gather(pending, &o, limits) {
+		if !alone && !ordered && s.gather(pending, &o, limits) {
 			continue
 		}
 		if !s.begin(1, len(o.Body)) {
 			return s.ctx.Err()
 		}
-		s.serving.Go(func() { s.serve(ctx, &o) })
+		if ordered {
+			s.startInOrder(ctx, &o)
+		} else {
+			s.serving.Go(func() { s.serve(ctx, &o) })
+		}
 	}
+}
+
+// startInOrder serves o once the previous ordered operation is queued for the log, or has ended.
+func (s *stream) startInOrder(ctx context.Context, o *mux.Operation) {
+	previous, mine := s.queued, make(chan struct{})
+	s.queued = mine
+	s.serving.Go(func() {
+		queued := sync.OnceFunc(func() { close(mine) })
+		defer queued()
+		if previous != nil {
+			<-previous
+		}
+		s.serve(inorder.NewContext(ctx, queued), o)
+	})
 }
 
 // refuse fails an operation without serving it.

@@ -22,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -140,6 +141,34 @@ func (c client) want(t *testing.T, number uint64, status int, body string) {
 	if err != nil || r.Number != number || r.Status != status || !strings.Contains(string(r.Body), body) {
 		t.Errorf("got %+v, %v, want %d: %d %s", r, err, number, status, body)
 	}
+}
+
+type relayingAPI struct{ fakeAPI }
+
+func (relayingAPI) Relays() bool { return true }
+
+// An ordered operation starts once the previous one is queued or has ended. Others do not wait.
+func TestOrderedOperations(t *testing.T) {
+	api := relayingAPI{func(ctx context.Context, o *mux.Operation) *mux.Result {
+		switch string(o.Body) {
+		case "queued":
+			time.Sleep(time.Second)
+			inorder.FromContext(ctx)()
+			time.Sleep(time.Minute)
+		case "refused":
+			time.Sleep(time.Second)
+		}
+		return &mux.Result{Status: http.StatusAccepted}
+	}}
+	inBubbleOf(t, api, func(t *testing.T, c client) {
+		for i, body := range []string{"queued", "refused", ""} {
+			c.send(t, mux.Operation{Number: uint64(i + 1), Method: "PUT", Target: "/key/a", Fields: mux.Fields(inorder.Field), Body: []byte(body)})
+		}
+		c.send(t, mux.Operation{Number: 4, Method: "POST", Target: "/txn"})
+		for _, number := range []uint64{4, 2, 3, 1} {
+			c.want(t, number, http.StatusAccepted, "")
+		}
+	})
 }
 
 // A stream reads no more than it can serve.

@@ -121,18 +121,24 @@ func TestDelayedWritesKeepTheirOrder(t *testing.T) {
 				time.Sleep(time.Second)
 				before := n.Revision()
 
+				w.slowDisks.Store(true)
 				leader.trans.DisconnectAll()
 				var writing sync.WaitGroup
-				const count = 30
+				const count = 90
+				var ended [count]time.Time
 				for i := range count {
 					writing.Go(func() {
 						if err := writes[i%len(writes)]([]byte{byte(i)}); err != nil {
 							t.Errorf("write %d: %v", i, err)
 						}
+						ended[i] = time.Now()
 					})
 					time.Sleep(time.Millisecond)
 				}
 				writing.Wait()
+				if got := ended[count-1].Sub(ended[0]); got > 4*slowWrite {
+					t.Errorf("the last write ended %v after the first, want a few syncs of %v", got, slowWrite)
+				}
 				time.Sleep(time.Second)
 				events, _, err := n.Events(fsm.Single("k"), fsm.Position{Revision: before}, 2*count)
 				var got []byte
