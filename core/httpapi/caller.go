@@ -7,6 +7,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
@@ -57,9 +58,17 @@ func (s operations) serveCall(ctx context.Context, w *response, name string, pre
 func (h *Handler) sendCall(ctx context.Context, w *response, o service.Origin, name string, request []byte) error {
 	o.Forwarded = true
 	from := h.service.NewRequest(ctx, o, w.stream)
-	reply, refused, err := from.ServeCall(ctx, name, request)
+	var notAdmitted error
+	reply, refused, err := from.ServeCall(ctx, name, request, func(c *commandpb.Command, r *fsm.Result) error {
+		notAdmitted = h.memory.admitAnswer(w, c, r)
+		return notAdmitted
+	})
 	if err != nil {
 		return err
+	}
+	if notAdmitted != nil {
+		h.sendWithheld(w)
+		return nil
 	}
 	if refused {
 		w.Header().Set(leaderlink.HeaderCallError, "true")
@@ -78,8 +87,12 @@ func (s operations) Command(o *mux.Operation) *opstream.Command {
 	if c == nil {
 		return nil
 	}
-	return &opstream.Command{Command: c, Answer: func(r *fsm.Result) *mux.Result {
-		return &mux.Result{Status: http.StatusOK, Fields: bytesFields, Body: resp(r)}
+	return &opstream.Command{Command: c, Answer: func(r *fsm.Result) (*mux.Result, int64) {
+		reserved, ok := s.h.memory.reserveForwarded(r)
+		if !ok {
+			return withheld(), 0
+		}
+		return &mux.Result{Status: http.StatusOK, Fields: bytesFields, Body: resp(r)}, reserved
 	}}
 }
 

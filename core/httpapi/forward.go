@@ -101,12 +101,16 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	var applied *fsm.Result
 	var err error
 	if takesTag(c.command) {
-		result, applied, err = w.caller.ForwardWrite(ctx, leader, o)
+		result, applied, err = w.caller.ForwardWrite(ctx, leader, o, func(size int) bool {
+			reserved, ok := h.memory.tryReserve(size)
+			w.reserved += reserved
+			return ok
+		})
 	} else {
 		result, err = w.caller.Forward(ctx, leader, o)
 	}
 	if applied != nil {
-		return h.sendResult(w, *applied, c.reply)
+		return h.sendResult(w, nil, *applied, c.reply)
 	}
 	if err != nil {
 		return err
@@ -155,7 +159,8 @@ func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Resul
 	header := w.Header()
 	header[headerNode] = []string{leader.ID}
 	for name, values := range result.Fields.Header() {
-		if name != "Set-Cookie" { // only this node knows whether the client's connection is encrypted
+		// Only this node knows whether the client's connection is encrypted.
+		if name != "Set-Cookie" && name != leaderlink.HeaderApplied {
 			header[name] = values
 		}
 	}

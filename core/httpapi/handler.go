@@ -293,21 +293,22 @@ func (h *Handler) recoverPanic(w *response, r *http.Request) {
 // started.
 type response struct {
 	http.ResponseWriter
-	started  bool
-	status   int             // valid once started
-	code     string          // problem code, if the request failed
-	body     []byte          // request body, if it is needed for the audit log
-	readOnly bool            // it changes nothing despite its method, so the audit log and lost writes leave it out
-	route    string          // empty if no route matched
-	resource *resource       // nil if the request was not routed by its path
-	probe    *probe          // checks whether the client is still connected; may be nil
-	reserved int64           // bytes reserved from the handler's memory
-	stream   *service.Caller // of the stream that carries the request; nil if there is none
-	client   departure       // only for a write
-	proof    proof
-	caller   service.Caller // refers to proof, so it must not outlive the request
-	place    ratelimit.Place
-	traceEnd func(TraceEnd) // ends the trace; nil if the request is not traced
+	started   bool
+	status    int             // valid once started
+	code      string          // problem code, if the request failed
+	body      []byte          // request body, if it is needed for the audit log
+	readOnly  bool            // it changes nothing despite its method, so the audit log and lost writes leave it out
+	route     string          // empty if no route matched
+	resource  *resource       // nil if the request was not routed by its path
+	probe     *probe          // checks whether the client is still connected; may be nil
+	reserved  int64           // bytes reserved from the handler's memory
+	answering int64           // likewise; see admitAnswer
+	stream    *service.Caller // of the stream that carries the request; nil if there is none
+	client    departure       // only for a write
+	proof     proof
+	caller    service.Caller // refers to proof, so it must not outlive the request
+	place     ratelimit.Place
+	traceEnd  func(TraceEnd) // ends the trace; nil if the request is not traced
 }
 
 var responsePool = sync.Pool{New: func() any { return new(response) }}

@@ -69,14 +69,15 @@ const (
 // memory bounds the total size of request and response bodies in flight. A body that does not fit
 // is not read.
 type memory struct {
-	limit    int64
-	free     *semaphore.Weighted
-	decoding *semaphore.Weighted // see beginDecoding
+	limit     int64
+	free      *semaphore.Weighted
+	decoding  *semaphore.Weighted // see beginDecoding
+	answering *semaphore.Weighted // see admitAnswer
 }
 
 func newMemory(limit int64) memory {
 	limit = max(limit, maxBodyCeiling) // otherwise the largest body would never fit
-	return memory{limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(limit / decodingShare)}
+	return memory{limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(limit / decodingShare), semaphore.NewWeighted(limit / answeringShare)}
 }
 
 // reserve waits until n bytes are available, and reserves them until the response is sent.
@@ -119,10 +120,12 @@ func (m memory) reserveEntries(w *response, r *http.Request, body []byte, entrie
 	return m.reserve(w, r, int(held+min(needed, (m.limit-size)/3*2)))
 }
 
-// Bodies above largeBody are decoded only while they add up to at most 1/decodingShare of the limit.
+// Bodies above largeBody are decoded only while they add up to at most 1/decodingShare of the limit. Such
+// answers to the writes on clients' streams add up to 1/answeringShare.
 const (
-	largeBody     = 64 << 10
-	decodingShare = 8
+	largeBody      = 64 << 10
+	decodingShare  = 8
+	answeringShare = 2
 )
 
 // beginDecoding makes a large transaction wait for its turn, because decoding may copy its text several
@@ -160,10 +163,19 @@ func (m memory) release(w *response, beyond int64) {
 	}
 }
 
-// finish releases the reservation of w. A stream result keeps it until the result is sent.
+// finish releases the reservations of w. A stream result keeps them until the result is sent.
 func (m memory) finish(w *response) {
-	if result, is := w.ResponseWriter.(*recorder); is {
-		result.reserved, w.reserved = w.reserved, 0
+	reserved, answering := w.reserved, w.answering
+	if reserved+answering == 0 {
+		return
 	}
-	m.release(w, 0)
+	release := func() {
+		m.free.Release(reserved)
+		m.answering.Release(answering)
+	}
+	if result, is := w.ResponseWriter.(*recorder); is {
+		result.release = release
+	} else {
+		release()
+	}
 }

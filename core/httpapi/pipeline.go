@@ -211,7 +211,7 @@ func (h *Handler) propose(ctx context.Context, w *response, p proposal) error {
 	if err != nil {
 		return err
 	}
-	return h.sendResult(w, result, p.reply)
+	return h.sendResult(w, p.command, result, p.reply)
 }
 
 // evaluate serves a read-only transaction or a dry run on any node, as a linearizable read. It is safe
@@ -225,7 +225,7 @@ func (h *Handler) evaluate(w *response, r *http.Request, p proposal) error {
 		return err
 	}
 	result := p.look(command.As(&commandpb.Command{Op: p.command.Op}, u.ID()))
-	return h.sendResult(w, result, p.reply)
+	return h.sendResult(w, nil, result, p.reply)
 }
 
 // catchUp waits until this node's state has every acknowledged write.

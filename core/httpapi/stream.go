@@ -137,7 +137,7 @@ func (n batchNode) ProposeAll(ctx context.Context, commands []*commandpb.Command
 }
 
 // Serve implements [opstream.API].
-func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, reserved int64) {
+func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Result, release func()) {
 	w := newRecorder()
 	name, isCall := callName(o)
 	onBehalfOf, checked, rest := leaderlink.CutSender(o.Fields)
@@ -146,17 +146,17 @@ func (s operations) Serve(ctx context.Context, o *mux.Operation) (result *mux.Re
 		s.h.respond(s.h.newResponse(w, s.stream, s.from), s.stream, func(w *response, _ *http.Request) error {
 			return s.serveCall(ctx, w, name, service.Credentials{Forwarded: true, OnBehalfOf: string(onBehalfOf), Checked: string(checked)}, o.Body)
 		})
-		return w.result(s.common), w.reserved
+		return w.result(s.common), w.release
 	}
 	r, err := s.requestOf(ctx, o)
 	if err != nil {
-		return s.Fail(err, nil), 0
+		return s.Fail(err, nil), nil
 	}
 	s.h.respond(s.h.newResponse(w, r, s.from), r, s.h.serve)
 	if o.Method == http.MethodHead {
 		w.body = nil
 	}
-	return w.result(s.common), w.reserved
+	return w.result(s.common), w.release
 }
 
 // Fail implements [opstream.API].
@@ -227,10 +227,10 @@ func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Requ
 
 // recorder is a ResponseWriter that buffers the result of a stream operation.
 type recorder struct {
-	header   http.Header
-	status   int
-	body     []byte
-	reserved int64 // bytes reserved from the handler's memory until the result is sent
+	header  http.Header
+	status  int
+	body    []byte
+	release func() // frees the result's share of the handler's memory; may be nil
 }
 
 func newRecorder() *recorder { return &recorder{header: http.Header{}} }

@@ -31,7 +31,7 @@ func (h *Handler) postTxn(w *response, r *http.Request, bulk bool, body []byte) 
 	}
 	c := &commandpb.Command{Op: &commandpb.Command_Txn{Txn: txn}}
 	reply := func(w *response, result fsm.Result) error {
-		h.send(w, http.StatusOK, typeJSON, appendTxnResponse(nil, txn, result))
+		h.sendInPieces(w, func(spill spillFunc) []byte { return appendTxnResponse(nil, txn, result, spill) })
 		return nil
 	}
 	return proposal{command: c, reply: reply}, nil
@@ -265,16 +265,16 @@ func checkStep(name, key string, value []byte, l fsm.Limits) error {
 }
 
 // appendTxnResponse appends the JSON of an api.TxnResponse.
-func appendTxnResponse(b []byte, txn *commandpb.Txn, result fsm.Result) []byte {
+func appendTxnResponse(b []byte, txn *commandpb.Txn, result fsm.Result, spill spillFunc) []byte {
 	b = append(b, `{"revision":`...)
 	b = strconv.AppendUint(b, result.Revision, 10)
 	b = append(b, ',')
-	b = appendOutcome(b, txn, result.Succeeded, result.Steps)
+	b = appendOutcome(b, txn, result.Succeeded, result.Steps, spill)
 	return append(b, "}\n"...)
 }
 
 // appendOutcome appends the outcome of a top-level or nested transaction.
-func appendOutcome(b []byte, txn *commandpb.Txn, succeeded bool, steps []fsm.StepResult) []byte {
+func appendOutcome(b []byte, txn *commandpb.Txn, succeeded bool, steps []fsm.StepResult, spill spillFunc) []byte {
 	done := txn.GetSuccess()
 	if !succeeded {
 		done = txn.GetFailure()
@@ -286,13 +286,13 @@ func appendOutcome(b []byte, txn *commandpb.Txn, succeeded bool, steps []fsm.Ste
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = appendStep(b, done[i], &steps[i])
+		b = spill(appendStep(b, done[i], &steps[i], spill))
 	}
 	return append(b, ']')
 }
 
 // appendStep appends the JSON of an api.OperationResult.
-func appendStep(b []byte, done *commandpb.Operation, step *fsm.StepResult) []byte {
+func appendStep(b []byte, done *commandpb.Operation, step *fsm.StepResult, spill spillFunc) []byte {
 	op := opOf(done)
 	b = append(b, `{"op":"`...)
 	b = append(b, op...)
@@ -308,29 +308,29 @@ func appendStep(b []byte, done *commandpb.Operation, step *fsm.StepResult) []byt
 		b = append(b, `,"range":{"count":`...)
 		b = strconv.AppendUint(b, step.Count, 10)
 		b = append(b, `,"items":`...)
-		b = append(appendItems(b, step.Items, !done.GetScan().GetKeysOnly()), '}')
+		b = append(appendItems(b, step.Items, !done.GetScan().GetKeysOnly(), spill), '}')
 	case op == api.OpTxn:
 		b = append(b, `,"txn":{`...)
-		b = append(appendOutcome(b, done.GetTxn(), step.Succeeded, step.Steps), '}')
+		b = append(appendOutcome(b, done.GetTxn(), step.Succeeded, step.Steps, spill), '}')
 	}
-	return append(appendPrevious(b, step.Previous), '}')
+	return append(appendPrevious(b, step.Previous, spill), '}')
 }
 
 // appendPrevious appends the "previous" field, unless it would be empty.
-func appendPrevious(b []byte, was []fsm.KeyValue) []byte {
+func appendPrevious(b []byte, was []fsm.KeyValue, spill spillFunc) []byte {
 	if len(was) == 0 {
 		return b
 	}
-	return appendItems(append(b, `,"previous":`...), was, true)
+	return appendItems(append(b, `,"previous":`...), was, true, spill)
 }
 
-func appendItems(b []byte, items []fsm.KeyValue, withValues bool) []byte {
+func appendItems(b []byte, items []fsm.KeyValue, withValues bool, spill spillFunc) []byte {
 	b = append(b, '[')
 	for i, kv := range items {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = appendKeyValue(b, kv, withValues)
+		b = spill(appendKeyValue(b, kv, withValues))
 	}
 	return append(b, ']')
 }

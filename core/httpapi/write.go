@@ -102,12 +102,15 @@ func (h *Handler) sendWriteResponse(w *response, result fsm.Result, deleted *uin
 	if deleted != nil {
 		b = strconv.AppendUint(append(b, `,"deleted":`...), *deleted, 10)
 	}
-	h.send(w, http.StatusOK, typeJSON, append(appendPrevious(b, result.Steps[0].Previous), "}\n"...))
+	h.sendInPieces(w, func(spill spillFunc) []byte {
+		return append(appendPrevious(b, result.Steps[0].Previous, spill), "}\n"...)
+	})
 	return nil
 }
 
-// sendResult responds with the result of a command: the refusal of the state machine, or reply.
-func (h *Handler) sendResult(w *response, result fsm.Result, reply replyFunc) error {
+// sendResult responds with the result of a command: the refusal of the state machine, or reply. Proposed is
+// that command, if this node has proposed it.
+func (h *Handler) sendResult(w *response, proposed *commandpb.Command, result fsm.Result, reply replyFunc) error {
 	if result.Revision > 0 || result.Err == nil { // otherwise it was refused before it was proposed
 		h.setWriteHeaders(w.Header(), result.Revision)
 	}
@@ -119,6 +122,10 @@ func (h *Handler) sendResult(w *response, result fsm.Result, reply replyFunc) er
 	}
 	if result.Repeated {
 		w.Header()[api.HeaderRepeated] = []string{"true"}
+	}
+	if h.memory.admitAnswer(w, proposed, &result) != nil {
+		h.sendWithheld(w)
+		return nil
 	}
 	return reply(w, result)
 }

@@ -37,6 +37,10 @@ const (
 // also sends it when it opens a stream, because the last release's leaders use it only then.
 const HeaderCallError = "Keyval-Call-Error"
 
+// HeaderApplied marks the result of a tagged write that was applied, but whose answer the leader does not send.
+// The follower has the same result once it has applied the write: see package inflight.
+const HeaderApplied = "Keyval-Applied"
+
 // Node is what a link needs from its node.
 type Node interface {
 	inflight.Owner

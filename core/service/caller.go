@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
 // Origin is what an API knows about the client of a call. The zero value is an anonymous client.
@@ -50,6 +52,8 @@ type Caller struct {
 	last   atomic.Pointer[sender] // caches the result of sender
 
 	as func() (*sender, error) // overrides the credentials: see LogIn and Detached
+
+	admitAnswer func(*commandpb.Command, *fsm.Result) error // see ServeCall
 }
 
 // NewRequest returns the caller of a request whose context is ctx. If the request is an operation on

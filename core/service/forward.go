@@ -42,20 +42,40 @@ var errLostWrite = fmt.Errorf("%w: the leader was replaced before it committed t
 //
 // If the leader does not respond or cannot tell the outcome, this node tries to find it in the log: see
 // package inflight. It then returns either the result that it has applied, instead of the leader's, or an
-// error for which [FoundNoLeader] is true.
-func (c *Caller) ForwardWrite(ctx context.Context, leader node.Peer, o mux.Operation) (r *mux.Result, applied *fsm.Result, err error) {
-	return c.forwardWrite(ctx, leader, o, nil)
+// error for which [FoundNoLeader] is true. It also returns its own result if the leader withholds a large answer,
+// or if reserve, which must not wait, finds no memory for one.
+func (c *Caller) ForwardWrite(ctx context.Context, leader node.Peer, o mux.Operation, reserve func(size int) bool) (r *mux.Result, applied *fsm.Result, err error) {
+	return c.forwardWrite(ctx, leader, o, &Write{Reserve: reserve})
 }
 
-// forwardWrite is ForwardWrite with the function unknown of [Caller.ForwardCall].
-func (c *Caller) forwardWrite(ctx context.Context, leader node.Peer, o mux.Operation, unknown func(refusal []byte) bool) (r *mux.Result, applied *fsm.Result, err error) {
+// A Write is a forwarded call whose only effect is one command.
+type Write struct {
+	Unknown func(refusal []byte) bool // reports whether an error of the call's API leaves its outcome unknown
+	Reserve func(size int) bool       // as in [Caller.ForwardWrite]
+}
+
+var errNotApplied = fmt.Errorf("%w: the leader has applied the write, but this node is behind, and has no memory for the answer", node.ErrUnknownOutcome)
+
+func (c *Caller) forwardWrite(ctx context.Context, leader node.Peer, o mux.Operation, w *Write) (r *mux.Result, applied *fsm.Result, err error) {
 	attempt := c.s.writes.Forward(leader.ID)
 	defer attempt.End()
 	o.Fields = attempt.Prepend(o.Fields)
 	r, err = c.Forward(ctx, leader, o)
 	unanswered := errors.Is(err, node.ErrUnknownOutcome)
-	if err == nil {
-		unanswered = r.Status == http.StatusGatewayTimeout || unknown != nil && isRefusal(r) && unknown(r.Body)
+	switch {
+	case err != nil:
+	case bytes.Contains(r.Fields, appliedField):
+		if result, ok := attempt.AwaitApplied(ctx); ok {
+			return nil, &result, nil
+		}
+	case r.Status != http.StatusOK || isRefusal(r):
+		unanswered = r.Status == http.StatusGatewayTimeout || w.Unknown != nil && isRefusal(r) && w.Unknown(r.Body)
+	case !w.Reserve(len(r.Body)) && attempt != nil:
+		r = nil // its memory is free while this waits
+		if result, ok := attempt.AwaitApplied(ctx); ok {
+			return nil, &result, nil
+		}
+		return nil, nil, errNotApplied
 	}
 	if unanswered {
 		switch result, outcome := attempt.Await(ctx); outcome {
@@ -75,14 +95,13 @@ type Reply struct {
 	Applied *fsm.Result // replaces Body: see [Caller.ForwardWrite]
 }
 
-// ForwardCall forwards a call of another API than HTTP, which the leader serves with its [Calls]. If unknown is
-// not nil, the call is a write as in [Caller.ForwardWrite], and unknown reports whether an error of that API
-// leaves its outcome unknown.
-func (c *Caller) ForwardCall(ctx context.Context, leader node.Peer, name string, request []byte, unknown func(refusal []byte) bool) (reply Reply, err error) {
+// ForwardCall forwards a call of another API than HTTP, which the leader serves with its [Calls]. If w is
+// not nil, the call is a write as in [Caller.ForwardWrite].
+func (c *Caller) ForwardCall(ctx context.Context, leader node.Peer, name string, request []byte, w *Write) (reply Reply, err error) {
 	o := mux.Operation{Method: http.MethodPost, Target: leaderlink.PathCall + "?" + name, Body: request}
 	var r *mux.Result
-	if unknown != nil {
-		r, reply.Applied, err = c.forwardWrite(ctx, leader, o, unknown)
+	if w != nil {
+		r, reply.Applied, err = c.forwardWrite(ctx, leader, o, w)
 	} else {
 		r, err = c.Forward(ctx, leader, o)
 	}
@@ -95,7 +114,10 @@ func (c *Caller) ForwardCall(ctx context.Context, leader node.Peer, name string,
 	return Reply{Body: r.Body, Refused: isRefusal(r)}, nil
 }
 
-var callErrorField = []byte("\n" + leaderlink.HeaderCallError + ":")
+var (
+	callErrorField = []byte("\n" + leaderlink.HeaderCallError + ":")
+	appliedField   = []byte("\n" + leaderlink.HeaderApplied + ":")
+)
 
 func isRefusal(r *mux.Result) bool { return bytes.Contains(r.Fields, callErrorField) }
 
@@ -225,8 +247,9 @@ type Calls struct {
 // Register sets the API that serves forwarded calls. Only the first call has an effect.
 func (s *Service) Register(calls Calls) { s.calls.CompareAndSwap(nil, &calls) }
 
-// ServeCall serves a call that the caller, which must be a node, has forwarded.
-func (c *Caller) ServeCall(ctx context.Context, name string, request []byte) (reply []byte, refused bool, err error) {
+// ServeCall serves a call that the caller, which must be a node, has forwarded. Admit, unless it is nil, is called
+// before the answer to an applied command is built. The call's API gets its error instead of the result.
+func (c *Caller) ServeCall(ctx context.Context, name string, request []byte, admit func(*commandpb.Command, *fsm.Result) error) (reply []byte, refused bool, err error) {
 	if err := c.require(ctx, access.NeedsNode); err != nil {
 		return nil, false, err
 	}
@@ -234,6 +257,7 @@ func (c *Caller) ServeCall(ctx context.Context, name string, request []byte) (re
 	if calls == nil || calls.Call == nil {
 		return nil, false, &Error{NoAPI, "this node serves no other API"}
 	}
+	c.admitAnswer = admit
 	reply, refused = calls.Call(ctx, c, name, request)
 	return reply, refused, nil
 }

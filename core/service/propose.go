@@ -67,6 +67,9 @@ func (c *Caller) Propose(ctx context.Context, to Proposer, p Proposal) (r fsm.Re
 	if r, err = to.Propose(ctx, p.Command); errors.Is(r.Err, outcome.ErrOtherTerm) {
 		return fsm.Result{}, fmt.Errorf("%w: %w", node.ErrNoLeader, r.Err)
 	}
+	if err == nil && len(r.Steps) > 0 && c.admitAnswer != nil {
+		return r, c.admitAnswer(p.Command, new(r))
+	}
 	return r, err
 }
 

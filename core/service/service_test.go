@@ -217,11 +217,11 @@ func TestOnlyNodesForwardCalls(t *testing.T) {
 		return []byte(u.Name()), err != nil
 	}})
 	named := Credentials{Forwarded: true, OnBehalfOf: f.rootID}
-	if user, _, err := f.request(t, client{true, named}).ServeCall(t.Context(), "", nil); string(user) != "root" {
+	if user, _, err := f.request(t, client{true, named}).ServeCall(t.Context(), "", nil, nil); string(user) != "root" {
 		t.Errorf("a node's call: got the user %q, %v, want root", user, err)
 	}
 	for _, presented := range []Credentials{{}, {Authorization: f.bearer}, named} {
-		_, _, err := f.request(t, client{false, presented}).ServeCall(t.Context(), "", nil)
+		_, _, err := f.request(t, client{false, presented}).ServeCall(t.Context(), "", nil, nil)
 		if e, is := errors.AsType[*Error](err); !is || e.Reason != Forbidden {
 			t.Errorf("a client's call with %+v: got %v, want it forbidden", presented, err)
 		}

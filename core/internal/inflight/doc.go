@@ -11,6 +11,8 @@
 // A snapshot skips entries, so it makes the outcome of all open attempts unknown. Nothing is stored:
 // an attempt ends with its call, and calls end with the process.
 //
+// A follower gets the result in the same way if the leader's answer would take too much memory.
+//
 // A leader may propose a rejected command again with the same tag, for example after it has raised a
 // limit. A rejection changes nothing, so it leaves the attempt open.
 package inflight

@@ -146,6 +146,23 @@ func (a *Attempt) Await(ctx context.Context) (fsm.Result, Outcome) {
 	return a.result, Applied
 }
 
+// AwaitApplied waits for the result of a write that the leader has applied. It reports false if this node does not
+// apply it in time, or skips it.
+func (a *Attempt) AwaitApplied(ctx context.Context) (fsm.Result, bool) {
+	if a == nil {
+		return fsm.Result{}, false
+	}
+	for {
+		decided := a.t.decided.Next()
+		a.t.mu.Lock()
+		o, result := a.outcome, a.result
+		a.t.mu.Unlock()
+		if o != open || a.t.node.Stuck() || !await.SleepOrWake(ctx, checkInterval, decided) {
+			return result, o == Applied
+		}
+	}
+}
+
 // End releases a.
 func (a *Attempt) End() {
 	if a == nil {

@@ -64,6 +64,31 @@ func TestOutcomeOfForwardedWrite(t *testing.T) {
 	}
 }
 
+// A follower that is behind waits for as long as its caller does, although it hears the leader.
+func TestAwaitApplied(t *testing.T) {
+	for name, c := range map[string]struct {
+		node fakeNode
+		then func(t *Tracker, tag Tag)
+		want bool
+	}{
+		"applied": {fakeNode{hears: true}, func(t *Tracker, tag Tag) { apply(t, 7, 5, tag, nil) }, true},
+		"skipped": {fakeNode{}, func(t *Tracker, _ Tag) { t.Skipped(5) }, false},
+		"never":   {fakeNode{}, func(*Tracker, Tag) {}, false},
+		"stuck":   {fakeNode{stuck: true}, func(t *Tracker, tag Tag) { apply(t, 7, 5, tag, nil) }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tracker := New(Config{}, c.node)
+			a := tracker.Forward("leader")
+			defer time.AfterFunc(2*maxWait, func() { c.then(tracker, a.tag) }).Stop()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			if r, got := a.AwaitApplied(ctx); got != c.want || got && r.Revision != 7 {
+				t.Errorf("%s: got %t at revision %d, want %t", name, got, r.Revision, c.want)
+			}
+		})
+	}
+}
+
 func TestOutcomeOfOwnEntry(t *testing.T) {
 	for name, c := range map[string]struct {
 		then func(t *Tracker)

@@ -292,7 +292,7 @@ func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fiel
 type plainWrites struct {
 	plain
 	commands []*commandpb.Command
-	answers  []func(*fsm.Result) *mux.Result // of calls; nil for the others
+	answers  []answerFunc // of calls; nil for the others
 }
 
 // take adds o if it is a plain write.
@@ -341,7 +341,7 @@ func applyFields(c *commandpb.Command, fields mux.Fields) bool {
 	return true
 }
 
-func (p *plainWrites) append(o userOp, c *commandpb.Command, answer func(*fsm.Result) *mux.Result) {
+func (p *plainWrites) append(o userOp, c *commandpb.Command, answer answerFunc) {
 	p.add(o.Operation)
 	c.Token, c.CredentialDigest = o.credential.Token, o.credential.Digest
 	o.tag.Mark(c)
@@ -411,6 +411,7 @@ func (s *stream) servePlain(p *plainWrites) {
 	s.writes.Add(uint64(len(p.operations)))
 	common := mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
 	responses, count, bytes := buffer.Get(), len(p.operations), p.bytes
+	var reserved int64
 	for i := range p.operations {
 		o := &p.operations[i]
 		switch {
@@ -422,8 +423,8 @@ func (s *stream) servePlain(p *plainWrites) {
 			count, bytes = count-1, bytes-len(o.Body)
 			s.serving.Go(func() { s.serve(s.ctx, o) })
 		case p.answers[i] != nil:
-			r := p.answers[i](&results[i])
-			r.Number = o.Number
+			r, more := p.answers[i](&results[i])
+			r.Number, reserved = o.Number, reserved+more
 			*responses = r.Append(*responses)
 		case results[i].Err != nil:
 			*responses = s.fail(o.Number, &RefusedError{results[i].Err, results[i].Revision}, nil).Append(*responses)
@@ -432,6 +433,7 @@ func (s *stream) servePlain(p *plainWrites) {
 		}
 	}
 	s.finish(count, bytes, func(results []byte) []byte { return append(results, *responses...) })
+	s.Memory.Release(reserved)
 	buffer.Put(responses)
 }
 
@@ -473,16 +475,20 @@ type Command struct {
 	*commandpb.Command
 	// Answer builds the result of the call. It is not called for a refused command: since that
 	// changed nothing, the API serves the operation again to produce the error.
-	Answer func(r *fsm.Result) *mux.Result
+	// It does not wait, and may reserve some of the server's memory, which the stream releases.
+	Answer answerFunc
 }
 
-// takeCall adds o if it is a call that maps to one command.
+type answerFunc = func(r *fsm.Result) (_ *mux.Result, reserved int64)
+
+// takeCall adds o if it is a call that maps to one command. A transaction needs a tag, or its answer may have to
+// wait for memory.
 func (p *plainWrites) takeCall(o userOp, by API) bool {
 	if len(o.fields) > 0 {
 		return false
 	}
 	c := by.Command(o.Operation)
-	if c == nil {
+	if c == nil || c.GetTxn() != nil && o.tag == (inflight.Tag{}) {
 		return false
 	}
 	p.append(o, c.Command, c.Answer)

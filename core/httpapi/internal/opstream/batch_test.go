@@ -30,8 +30,8 @@ func (callingAPI) Command(o *mux.Operation) *Command {
 	}
 	return &Command{
 		Command: command.Write(command.Put([]byte(key), o.Body)),
-		Answer: func(*fsm.Result) *mux.Result {
-			return &mux.Result{Status: http.StatusCreated, Body: append([]byte("answered "), o.Body...)}
+		Answer: func(*fsm.Result) (*mux.Result, int64) {
+			return &mux.Result{Status: http.StatusCreated, Body: append([]byte("answered "), o.Body...)}, 0
 		},
 	}
 }

@@ -64,8 +64,8 @@ type Node interface {
 // API serves the operations of a stream. The stream sets the numbers of the results.
 type API interface {
 	// Serve serves one operation individually. If it panics, the stream ends. For a large result it
-	// may reserve some of the server's memory, which the stream releases.
-	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, reserved int64)
+	// may reserve memory. The stream then calls release once it has taken the result.
+	Serve(ctx context.Context, o *mux.Operation) (r *mux.Result, release func())
 	// Fail returns the result for a failed single-key operation, or for the end of the stream. The
 	// cause is an error of package node or of a context, a [*RefusedError], a [*NoKeyError],
 	// [ErrEnded], [ErrIdle] or [mux.ErrMalformed], or it wraps the reason that AfterRevoked gave.

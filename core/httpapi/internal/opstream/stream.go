@@ -202,8 +202,10 @@ func (s *stream) serve(ctx context.Context, o *mux.Operation) {
 			s.stop(context.Canceled)
 		}
 	}()
-	r, reserved := s.api.Serve(ctx, o)
-	defer s.Memory.Release(reserved)
+	r, release := s.api.Serve(ctx, o)
+	if release != nil {
+		defer release()
+	}
 	r.Number = o.Number
 	s.finish(1, len(o.Body), r.Append)
 }

@@ -44,8 +44,8 @@ func (fakeNode) ProposeAll(context.Context, []*commandpb.Command) ([]fsm.Result,
 // fakeAPI serves an operation with its function, and answers errors with their text.
 type fakeAPI func(ctx context.Context, o *mux.Operation) *mux.Result
 
-func (f fakeAPI) Serve(ctx context.Context, o *mux.Operation) (*mux.Result, int64) {
-	return f(ctx, o), 0
+func (f fakeAPI) Serve(ctx context.Context, o *mux.Operation) (*mux.Result, func()) {
+	return f(ctx, o), nil
 }
 
 func (fakeAPI) Sender(fields mux.Fields) (uint64, access.Credential, mux.Fields, bool) {

@@ -79,7 +79,7 @@ func (s *Server) serveUnary(ctx context.Context, request any, info *grpc.UnarySe
 	if err := s.needsLeader(ctx); err != nil {
 		return nil, err
 	}
-	if info.FullMethod == pb.Lease_LeaseLeases_FullMethodName {
+	if info.FullMethod == pb.Lease_LeaseLeases_FullMethodName || answerFrom[info.FullMethod] != nil {
 		ctx = context.WithValue(ctx, untilSentKey{}, ctx)
 	}
 	if !longLived[info.FullMethod] {
@@ -249,11 +249,13 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	if err != nil {
 		return nil, err
 	}
-	var unknown func([]byte) bool
+	var write *service.Write
 	if answerFrom[name] != nil {
-		unknown = leavesUnknown
+		write = &service.Write{Unknown: leavesUnknown, Reserve: func(size int) bool {
+			return s.HTTP.TryReserveMemory(untilSent(ctx), 2*size) // it is decoded, and encoded again
+		}}
 	}
-	reply, err := callerIn(ctx).ForwardCall(ctx, leader, name, body, unknown)
+	reply, err := callerIn(ctx).ForwardCall(ctx, leader, name, body, write)
 	if reply.Refused {
 		err = decodeRefusal(reply.Body)
 	}

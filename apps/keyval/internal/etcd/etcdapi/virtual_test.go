@@ -33,6 +33,8 @@ type virtualCluster struct {
 	secured bool // nodes authenticate each other, and users can log in
 	http2   bool // net/http serves HTTP/2, as it does for a proxy with TLS
 
+	unbatched bool // the leader serves each forwarded call individually
+
 	tokenTTL time.Duration // of the nodes that start next
 
 	slowDisks atomic.Bool // each write to a log takes slowWrite
@@ -64,7 +66,8 @@ type virtualNode struct {
 	ports  chan net.Conn
 	conn   *grpc.ClientConn
 	stop   func()
-	mute   atomic.Bool // its HTTP responses to other nodes are dropped
+	mute   atomic.Bool  // its HTTP responses to other nodes are dropped
+	sent   atomic.Int64 // bytes of those responses
 	pb.KVClient
 	pb.LeaseClient
 	locks     v3lockpb.LockClient
@@ -87,12 +90,14 @@ func virtual(t *testing.T, count int, f func(t *testing.T, w *virtualCluster)) {
 type fromNode struct {
 	net.Conn
 	mute *atomic.Bool
+	sent *atomic.Int64
 }
 
 func (c fromNode) Write(b []byte) (int, error) {
 	if c.mute.Load() {
 		return len(b), nil
 	}
+	c.sent.Add(int64(len(b)))
 	return c.Conn.Write(b)
 }
 
@@ -110,7 +115,7 @@ func (w *virtualCluster) connect(ctx context.Context, addr string, isNode bool) 
 		}
 		here, there := net.Pipe()
 		if isNode {
-			there = fromNode{there, &n.mute}
+			there = fromNode{there, &n.mute, &n.sent}
 		}
 		select {
 		case n.ports <- there:
@@ -183,6 +188,9 @@ func (w *virtualCluster) open(c node.Config) *virtualNode {
 			return n.server.Call(ctx, from, name, request)
 		},
 		Command: func(name string, request []byte) (*commandpb.Command, func(*fsm.Result) []byte) {
+			if w.unbatched {
+				return nil, nil
+			}
 			return n.server.Command(name, request)
 		},
 		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.connect(ctx, addr, true) },

@@ -1,0 +1,113 @@
+package etcdapi
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// writeAndRead makes a transaction at n that writes a key and reads the prefix big/. It returns the bytes of the values.
+func writeAndRead(t *testing.T, w *virtualCluster, n *virtualNode, overHTTP bool) (size int, err error) {
+	t.Helper()
+	if !overHTTP {
+		write := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k")}}}
+		read := reading(&pb.RangeRequest{Key: []byte("big/"), RangeEnd: []byte("big0")})
+		r, err := n.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{write, read}}, grpc.MaxCallRecvMsgSize(1<<30))
+		if err != nil {
+			return 0, err
+		}
+		for _, kv := range r.Responses[1].GetResponseRange().Kvs {
+			size += len(kv.Value)
+		}
+		return size, nil
+	}
+	web := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.dial(ctx, addr) }}
+	defer web.CloseIdleConnections()
+	const txn = `{"success":[{"op":"put","key":"k","value":""},{"op":"get_range","prefix":"big/"}]}`
+	resp, err := web.RoundTrip(must[*http.Request](t)(http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+n.ID()+"/txn", strings.NewReader(txn))))
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+	var r api.TxnResponse
+	if err := json.NewDecoder(resp.Body).Decode(&r); err != nil || resp.StatusCode != http.StatusOK {
+		return 0, errors.Join(errors.New(resp.Status), err)
+	}
+	for _, kv := range r.Results[1].Range.Items {
+		size += len(kv.Value)
+	}
+	return size, nil
+}
+
+// A forwarded answer needs memory on both nodes. Without that, the follower answers from its own result.
+func TestForwardedAnswerCountsTowardMemory(t *testing.T) {
+	const value, requestMemory = 128 << 10, 128 << 20
+	for name, c := range map[string]struct {
+		values                   int
+		fullLeader, fullFollower bool
+		behind                   bool // the follower does not get the entry
+		sent, answered           bool
+	}{
+		"it fits":                    {values: 1, behind: true, sent: true, answered: true},
+		"it is large":                {values: 17, answered: true},
+		"the leader is full":         {values: 1, fullLeader: true, answered: true},
+		"the follower is full":       {values: 1, fullFollower: true, sent: true, answered: true},
+		"a full follower is behind":  {values: 1, fullFollower: true, behind: true, sent: true},
+		"behind a full leader's log": {values: 1, fullLeader: true, behind: true},
+	} {
+		for _, path := range []string{"batch", "call", "HTTP"} {
+			t.Run(name+"/"+path, func(t *testing.T) {
+				virtual(t, 0, func(t *testing.T, w *virtualCluster) {
+					w.unbatched = path == "call"
+					for i := range 3 {
+						w.start(fmt.Sprint("n", i), i == 0)
+					}
+					leader, follower := w.leader(), w.follower()
+					for i := range c.values {
+						must[any](t)(follower.Put(t.Context(), &pb.PutRequest{Key: fmt.Append(nil, "big/", i), Value: bytes.Repeat([]byte("v"), value)}))
+					}
+					time.Sleep(time.Second)
+					filled, free := context.WithCancel(t.Context())
+					defer free()
+					for n, full := range map[*virtualNode]bool{leader: c.fullLeader, follower: c.fullFollower} {
+						if full && !n.server.HTTP.ReserveMemory(filled, requestMemory-value/2) {
+							t.Fatal("the memory is in use")
+						}
+					}
+					if c.behind {
+						leader.trans.Disconnect(follower.trans.LocalAddr())
+					}
+					before, revision := leader.sent.Load(), leader.Revision()
+					size, err := writeAndRead(t, w, follower, path == "HTTP")
+					if (err == nil) != c.answered || c.answered && size != c.values*value {
+						t.Errorf("got %d bytes, %v; want all %d values: %t", size, err, c.values, c.answered)
+					}
+					if sent := leader.sent.Load() - before; sent >= value != c.sent {
+						t.Errorf("the leader has sent %d bytes; want the answer: %t", sent, c.sent)
+					}
+					if got := leader.Revision(); got != revision+1 {
+						t.Errorf("the write was applied %d times", got-revision)
+					}
+					free()
+					for _, n := range w.nodes {
+						if !n.server.HTTP.ReserveMemory(t.Context(), requestMemory) {
+							t.Errorf("%s has not released its memory", n.ID())
+						}
+					}
+				})
+			})
+		}
+	}
+}
