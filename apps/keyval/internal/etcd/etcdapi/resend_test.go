@@ -153,6 +153,40 @@ func TestDelayedWritesKeepTheirOrder(t *testing.T) {
 	}
 }
 
+// While the leader hands over again and again, a busy key loses no write, and keeps their order.
+func TestBusyKeyDuringHandovers(t *testing.T) {
+	const count, interval = 400, 5 * time.Millisecond
+	for _, every := range []time.Duration{150 * time.Millisecond, 700 * time.Millisecond} {
+		virtual(t, 3, func(t *testing.T, w *virtualCluster) {
+			n := w.follower()
+			must[any](t)(n.Put(t.Context(), &pb.PutRequest{Key: []byte("first")}))
+			w.slowDisks.Store(true)
+			var writing sync.WaitGroup
+			writing.Go(func() {
+				for range count * interval / every {
+					time.Sleep(every)
+					w.leader().HandOver()
+				}
+			})
+			revisions, term := make([]int64, count), n.Term()
+			for i := range revisions {
+				writing.Go(func() {
+					began := time.Now()
+					r, err := n.Put(t.Context(), &pb.PutRequest{Key: []byte("k")})
+					if took := time.Since(began); err != nil || took > time.Second {
+						t.Errorf("every %v: write %d took %v, and ended with %v", every, i, took, err)
+					}
+					revisions[i] = r.GetHeader().GetRevision()
+				})
+				time.Sleep(interval)
+			}
+			if writing.Wait(); !slices.IsSorted(revisions) || n.Term() == term {
+				t.Errorf("every %v: got the revisions %v in %d elections, want them in order", every, revisions, n.Term()-term)
+			}
+		})
+	}
+}
+
 func TestKeysChanged(t *testing.T) {
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("a")}}}
 	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("b")}}}
