@@ -313,8 +313,11 @@ func (h *heldCluster) roll(program string) {
 func (h *heldCluster) use() {
 	h.t.Helper()
 	file := filepath.Join(h.dir, "used.backup")
+	const lock = "_locks/job/1" // before format 13, the restore must bring it back, as an older member does
+	h.grant(binary, lock)
 	for _, args := range [][]string{
 		{"backup", file},
+		{"del", lock},
 		{"restore", file},
 		{"role", "add", "readers"},
 		{"token", "add", "spare"},
