@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -20,13 +19,4 @@ func Build(out, dir string, args ...string) error {
 		return fmt.Errorf("build %s: %w\n%s", filepath.Base(out), err, output)
 	}
 	return nil
-}
-
-// TestProgram returns the absolute path of the keyval program to test: the one that
-// KEYVAL_TEST_BINARY names, or else out, which it first builds with [Build].
-func TestProgram(out, dir string, args ...string) (string, error) {
-	if given := os.Getenv("KEYVAL_TEST_BINARY"); given != "" {
-		return filepath.Abs(given)
-	}
-	return out, Build(out, dir, args...)
 }

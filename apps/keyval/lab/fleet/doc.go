@@ -1,5 +1,4 @@
 // Package fleet builds programs and runs clusters of their processes on free loopback ports.
 // It is for tests and benchmarks that need real node processes or their resource usage.
-// [StartCluster] starts keyval, [EtcdMembers] configures a cluster with etcd's flags, and
-// [Start] runs any program.
+// [StartCluster] starts keyval, and [Start] runs any program.
 package fleet
