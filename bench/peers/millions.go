@@ -99,7 +99,7 @@ func (l *large) start(ctx context.Context) (err error) {
 			return nil
 		}
 		select {
-		case <-l.process.Exited():
+		case <-l.process.Exited:
 			text, _ := os.ReadFile(log) // the exit is the error
 			return fmt.Errorf("the node exited: %s", text)
 		case <-ctx.Done():

@@ -35,7 +35,6 @@ type node struct {
 	id, http string
 	args     []string
 	log      string
-	killed   bool // on purpose
 	*Process
 }
 
@@ -117,13 +116,11 @@ func (c *Cluster) Leader(ctx context.Context) (i int, err error) {
 
 // Kill kills node i, as in a crash.
 func (c *Cluster) Kill(i int) {
-	c.nodes[i].killed = true
 	c.nodes[i].Kill()
 }
 
 // Stop shuts node i down gracefully, as a service manager would, and waits for it to exit.
 func (c *Cluster) Stop(i int) {
-	c.nodes[i].killed = true
 	c.nodes[i].Process.Stop(stopGrace)
 }
 
@@ -134,8 +131,7 @@ const stopGrace = time.Minute
 func (c *Cluster) Restart(ctx context.Context, i int) (err error) {
 	c.Kill(i)
 	n := c.nodes[i]
-	n.killed = false
-	if n.Process, err = Start(n.log, n.cmd.Path, n.args...); err != nil {
+	if n.Process, err = Start(n.log, n.Cmd.Path, n.args...); err != nil {
 		return err
 	}
 	return c.await(ctx, func(ctx context.Context) error {
@@ -207,12 +203,8 @@ func (c *Cluster) await(ctx context.Context, cond func(context.Context) error) e
 // ended returns an error if a node has exited unexpectedly.
 func (c *Cluster) ended() error {
 	for _, n := range c.nodes {
-		select {
-		case <-n.Exited():
-			if !n.killed {
-				return fmt.Errorf("%s has ended: %s", n.id, n.lastLine())
-			}
-		default:
+		if n.Failed() {
+			return fmt.Errorf("%s has ended: %s", n.id, n.LastWords())
 		}
 	}
 	return nil

@@ -1,44 +1,68 @@
 package fleet
 
 import (
-	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
-// Process is a running program. On Linux it dies with its parent.
+// A Process is one run of a program.
 type Process struct {
-	cmd    *exec.Cmd
-	log    string
-	exited chan struct{}
+	Cmd    *exec.Cmd
+	Exited <-chan struct{} // closed once it has exited and its output is complete
+
+	log     string
+	offset  int64 // where its output begins in the log
+	mayExit atomic.Bool
 }
 
-// Start runs program and appends its output to the file log.
+// Start runs program and appends its output to the file log. On Linux it dies with its parent.
 func Start(log, program string, args ...string) (*Process, error) {
-	to, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	cmd := exec.Command(program, args...)
+	cmd.Env, cmd.SysProcAttr = environment(), attributes()
+	return StartCommand(log, cmd)
+}
+
+// StartCommand starts cmd, and appends its output to the file log. The writers that cmd already has
+// get the output too.
+func StartCommand(log string, cmd *exec.Cmd) (*Process, error) {
+	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	defer to.Close() //nolint:errcheck // the process has its own descriptor
-	p := &Process{cmd: exec.Command(program, args...), log: log, exited: make(chan struct{})}
-	p.cmd.Stdout, p.cmd.Stderr = to, to
-	p.cmd.Env = environment()
-	p.cmd.SysProcAttr = attributes()
-	ended, err := Launch(p.cmd)
+	info, err := file.Stat()
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, file.Close())
 	}
+	cmd.Stdout, cmd.Stderr = tee(cmd.Stdout, file), tee(cmd.Stderr, file)
+	ended, err := Launch(cmd)
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	exited := make(chan struct{})
 	go func() {
-		<-ended //nolint:errcheck // ProcessState has how
-		close(p.exited)
+		<-ended          //nolint:errcheck // ProcessState has how
+		_ = file.Close() // it is only a log
+		close(exited)
 	}()
-	return p, nil
+	return &Process{Cmd: cmd, Exited: exited, log: log, offset: info.Size()}, nil
+}
+
+// tee returns a writer to both w and file. Without w, a process writes to the file directly.
+func tee(w io.Writer, file *os.File) io.Writer {
+	if w == nil {
+		return file
+	}
+	return io.MultiWriter(w, file)
 }
 
 // environment returns this process's environment without any node settings.
@@ -53,48 +77,77 @@ func environment() []string {
 }
 
 // PID returns the process ID.
-func (p *Process) PID() int { return p.cmd.Process.Pid }
+func (p *Process) PID() int { return p.Cmd.Process.Pid }
 
-// Exited returns a channel that is closed when the process has exited.
-func (p *Process) Exited() <-chan struct{} { return p.exited }
+// Running reports whether the process has not exited yet.
+func (p *Process) Running() bool {
+	select {
+	case <-p.Exited:
+		return false
+	default:
+		return true
+	}
+}
 
-// Kill kills the process, as in a crash, and waits for it to exit.
+// MayExit declares that an exit is no failure. Crash, Kill and Stop imply it.
+func (p *Process) MayExit() { p.mayExit.Store(true) }
+
+// Failed reports whether the process has exited without a call of [Process.MayExit].
+func (p *Process) Failed() bool { return !p.Running() && !p.mayExit.Load() }
+
+// Crash sends SIGKILL, and does not wait.
+func (p *Process) Crash() {
+	p.MayExit()
+	_ = p.Cmd.Process.Kill() // it may have exited already
+}
+
+// Kill sends SIGKILL, and waits until the process has exited.
 func (p *Process) Kill() {
-	_ = p.cmd.Process.Kill() // it may have exited already
-	<-p.exited
+	p.Crash()
+	<-p.Exited
 }
 
 // Stop sends SIGTERM, and kills the process if it has not exited after grace.
 func (p *Process) Stop(grace time.Duration) {
-	if p.cmd.Process.Signal(syscall.SIGTERM) == nil {
+	p.MayExit()
+	if p.Cmd.Process.Signal(syscall.SIGTERM) == nil {
 		select {
-		case <-p.exited:
-			return
+		case <-p.Exited:
 		case <-time.After(grace):
 		}
 	}
 	p.Kill()
 }
 
-// lastLine returns the last line that the process printed.
-func (p *Process) lastLine() string {
+// Output returns what the log has gained since the process started, or why it cannot be read.
+func (p *Process) Output() string {
 	text, err := os.ReadFile(p.log)
 	if err != nil {
 		return err.Error()
 	}
-	lines := bytes.Split(bytes.TrimSpace(text), []byte("\n"))
-	return string(lines[len(lines)-1])
+	return string(text[min(p.offset, int64(len(text))):])
+}
+
+// LastWords returns the first line of a panic or a race report, or else the last line of the output.
+func (p *Process) LastWords() string {
+	text := "\n" + p.Output()
+	for _, sign := range []string{"\npanic: ", "\nfatal error: ", "\nWARNING: DATA RACE"} {
+		if i := strings.LastIndex(text, sign); i >= 0 {
+			line, _, _ := strings.Cut(text[i+1:], "\n")
+			return line
+		}
+	}
+	text = strings.TrimSpace(text)
+	return cmp.Or(text[strings.LastIndexByte(text, '\n')+1:], "it printed nothing")
 }
 
 // CPU returns the processor time that the process has used, in Linux's 10 ms ticks. On other
 // systems it returns 0 until the process has exited.
 func (p *Process) CPU() time.Duration {
-	select {
-	case <-p.exited:
-		return p.cmd.ProcessState.UserTime() + p.cmd.ProcessState.SystemTime()
-	default:
+	if !p.Running() {
+		return p.Cmd.ProcessState.UserTime() + p.Cmd.ProcessState.SystemTime()
 	}
-	return CPUOf(p.cmd.Process.Pid)
+	return CPUOf(p.Cmd.Process.Pid)
 }
 
 // CPUOf returns the processor time of a running process: see [Process.CPU].
@@ -133,7 +186,7 @@ func (p *Process) Memory() int64 { return p.statusBytes("VmHWM:") }
 func (p *Process) UnmappedMemory() int64 { return p.statusBytes("RssAnon:") }
 
 func (p *Process) statusBytes(field string) (bytes int64) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	if err != nil {
 		return 0
 	}

@@ -58,7 +58,7 @@ func (ps *Processes) Kill() {
 func (ps *Processes) Exited() error {
 	for _, p := range ps.Running {
 		select {
-		case <-p.Exited():
+		case <-p.Exited:
 			log, _ := os.ReadFile(ps.Path(p.name + ".log")) // a missing log is an empty one
 			return fmt.Errorf("%s has exited: %s", p.name, bytes.TrimSpace(log[max(0, len(log)-1000):]))
 		default:

@@ -90,7 +90,7 @@ func (p *controlPlane) createUntilKilled(apiServer *fleet.Process) (all []acknow
 			all = append(all, acknowledged{name, fingerprint(c), time.Now()})
 		}
 		select {
-		case <-apiServer.Exited():
+		case <-apiServer.Exited:
 			return all
 		case <-time.After(10 * time.Millisecond):
 		}

@@ -107,7 +107,7 @@ func (m *machine) startAPIServer() {
 	delete(p.running, m.name+"-"+name)
 	p.await("the API server to be ready", func(ctx context.Context) error {
 		select {
-		case <-process.Exited():
+		case <-process.Exited:
 			p.t.Log("restarting the API server, which has exited")
 			process = m.startPod(name)
 			delete(p.running, m.name+"-"+name)

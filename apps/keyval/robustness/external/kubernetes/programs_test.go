@@ -154,7 +154,7 @@ func (p *controlPlane) await(want string, cond func(context.Context) error) {
 		}
 		for name, process := range p.running {
 			select {
-			case <-process.Exited():
+			case <-process.Exited:
 				return harness.Final(fmt.Errorf("%s has exited", name))
 			default:
 			}

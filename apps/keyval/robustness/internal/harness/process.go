@@ -2,15 +2,14 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -34,43 +33,33 @@ func Command(program string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// A Process is one run of a program.
+// A Process is a [fleet.Process] whose output a test can inspect.
 type Process struct {
-	Cmd            *exec.Cmd
+	*fleet.Process
 	Stdout, Stderr Output
-	Exited         <-chan struct{} // closed once it has exited and its output is complete
 }
 
 // Launch starts a command, and kills it when the test ends. A data race in it fails the test. Unless
 // log is empty, its output is also appended to that file, which belongs in a [Dir].
-func Launch(t testing.TB, log string, cmd *exec.Cmd) (*Process, error) {
-	if log == "" {
-		log = os.DevNull
-	}
-	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	exited := make(chan struct{})
-	p := &Process{Cmd: cmd, Exited: exited}
-	cmd.Stdout, cmd.Stderr = io.MultiWriter(&p.Stdout, file), io.MultiWriter(&p.Stderr, file)
+func Launch(t testing.TB, log string, cmd *exec.Cmd) (_ *Process, err error) {
+	log = cmp.Or(log, os.DevNull)
+	p := new(Process)
+	cmd.Stdout, cmd.Stderr = &p.Stdout, &p.Stderr
 	if Race { // by default it sleeps for a second before the program exits
 		cmd.Env = append(cmd.Environ(), "GORACE=atexit_sleep_ms=0")
 	}
-	_, _ = fmt.Fprintln(file, "$", cmd) // only a person reads it
-	ended, err := fleet.Launch(cmd)
-	if err != nil {
-		_ = file.Close()
+	annotate(log, "$", cmd)
+	if p.Process, err = fleet.StartCommand(log, cmd); err != nil {
 		return nil, err
 	}
-	go func() {
-		<-ended //nolint:errcheck // ProcessState says how
-		_, _ = fmt.Fprintln(file, "ended:", cmd.ProcessState)
-		_ = file.Close()
-		close(exited)
-	}()
+	var annotating sync.WaitGroup
+	annotating.Go(func() {
+		<-p.Exited
+		annotate(log, "ended:", cmd.ProcessState)
+	})
 	t.Cleanup(func() {
 		p.Kill()
+		annotating.Wait()
 		// A killed process has no exit code that would show a race.
 		if _, report, found := strings.Cut(p.Stderr.String(), "WARNING: DATA RACE"); found {
 			t.Errorf("a data race:%s", report)
@@ -79,39 +68,35 @@ func Launch(t testing.TB, log string, cmd *exec.Cmd) (*Process, error) {
 	return p, nil
 }
 
+// annotate appends a line to a log. Only a person reads it, so errors are ignored.
+func annotate(log string, words ...any) {
+	if file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600); err == nil {
+		_, _ = fmt.Fprintln(file, words...)
+		_ = file.Close()
+	}
+}
+
 // servers maps each process that must keep running to the name of its test.
 var servers sync.Map
 
-// Start launches a [Command] that must keep running. If it exits without a signal from the test, every
-// [Await] of the test and its subtests gives up.
+// Start launches a [Command] that must keep running. If it exits without a signal from the test or a
+// call of MayExit, every [Await] of the test and its subtests gives up.
 func Start(t testing.TB, log, program string, args ...string) *Process {
 	t.Helper()
 	p, err := Launch(t, log, Command(program, args...))
 	must(t, err)
 	servers.Store(p, t.Name())
+	t.Cleanup(func() { servers.Delete(p) })
 	return p
 }
 
-// MayExit makes [Await] ignore the exit of a process from [Start].
-func (p *Process) MayExit() { servers.Delete(p) }
-
-func unexpectedExit(t testing.TB) (err error) {
-	for p, test := range servers.Range {
-		if err == nil && strings.HasPrefix(t.Name()+"/", test.(string)+"/") {
-			err = p.(*Process).Ended()
+func unexpectedExit(t testing.TB) error {
+	for key, test := range servers.Range {
+		if p := key.(*Process); p.Failed() && strings.HasPrefix(t.Name()+"/", test.(string)+"/") {
+			return p.Ended()
 		}
 	}
-	return err
-}
-
-// Running reports whether the process has not exited yet.
-func (p *Process) Running() bool {
-	select {
-	case <-p.Exited:
-		return false
-	default:
-		return true
-	}
+	return nil
 }
 
 // Ended returns nil while the process runs, and afterwards a [Final] error that says how it exited.
@@ -129,30 +114,6 @@ func (p *Process) Signal(t testing.TB, sig os.Signal) {
 	if err := p.Cmd.Process.Signal(sig); err != nil {
 		t.Fatalf("%v: %v", sig, err)
 	}
-}
-
-// Crash sends SIGKILL, and does not wait.
-func (p *Process) Crash() {
-	p.MayExit()
-	_ = p.Cmd.Process.Kill() // it may have exited already
-}
-
-// Kill sends SIGKILL, and waits until the process has exited.
-func (p *Process) Kill() {
-	p.Crash()
-	<-p.Exited
-}
-
-// Stop sends SIGTERM, and kills the process if it has not exited after grace.
-func (p *Process) Stop(grace time.Duration) {
-	p.MayExit()
-	if p.Cmd.Process.Signal(syscall.SIGTERM) == nil {
-		select {
-		case <-p.Exited:
-		case <-time.After(grace):
-		}
-	}
-	p.Kill()
 }
 
 // Code waits until the process exits, and returns its exit code.
