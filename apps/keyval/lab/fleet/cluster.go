@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,8 +13,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/forkbikash/keyval/client"
 )
 
 // Options describes the cluster to start. Program and Nodes are required.
@@ -24,21 +23,13 @@ type Options struct {
 	Dir     string   // the parent of the data directories; empty for a temporary one
 }
 
-// Cluster is a cluster of keyval.
+// A Cluster is a list of nodes.
 type Cluster struct {
-	nodes  []*node
-	client *client.Client
+	Nodes  []*Node
 	remove string // a temporary directory to remove on Close
 }
 
-type node struct {
-	id, http string
-	args     []string
-	log      string
-	*Process
-}
-
-// StartCluster starts a cluster and returns once all its nodes are voters. Close the cluster
+// StartCluster starts a cluster of keyval and returns once it is ready. Close the cluster
 // to stop it and remove its temporary directory.
 func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	c := new(Cluster)
@@ -57,31 +48,65 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	web, raft := addrs[:o.Nodes], addrs[o.Nodes:]
-	if c.client, err = client.New(web, client.Options{Timeout: time.Second}); err != nil {
-		return nil, err
-	}
 	for i := range o.Nodes {
-		n := &node{id: fmt.Sprintf("node%d", i), http: web[i]}
-		n.log = filepath.Join(o.Dir, n.id+".log")
-		n.args = []string{"-id", n.id, "-haddr", n.http, "-raddr", raft[i]}
-		if o.Nodes > 1 {
-			n.args = append(n.args, "-join", strings.Join(web, ","), "-bootstrap-expect", strconv.Itoa(o.Nodes))
-		}
-		n.args = slices.Concat(n.args, o.Flags, []string{filepath.Join(o.Dir, n.id)})
-		if n.Process, err = Start(n.log, o.Program, n.args...); err != nil {
-			return nil, err
-		}
-		c.nodes = append(c.nodes, n)
+		id := fmt.Sprint("node", i)
+		c.Nodes = append(c.Nodes, &Node{ID: id, Dir: filepath.Join(o.Dir, id), HTTP: addrs[i], Raft: addrs[o.Nodes+i]})
 	}
-	return c, c.await(ctx, c.complete)
+	c.Configure([]string{o.Program}, o.Flags...)
+	return c, c.Start(ctx)
 }
 
-// Endpoints returns the HTTP addresses of the nodes.
+// Configure gives each node the command with which they create a cluster together. Its own arguments
+// follow command, and include the given flags.
+func (c *Cluster) Configure(command []string, flags ...string) {
+	for _, n := range c.Nodes {
+		n.Command = slices.Concat(command, n.Args(append(c.BootstrapFlags(), flags...)...))
+	}
+}
+
+// BootstrapFlags returns the flags that tell a node about the initial members.
+func (c *Cluster) BootstrapFlags() []string {
+	var members, addrs []string
+	for _, n := range c.Nodes {
+		members, addrs = append(members, n.ID+"="+n.peerURL()), append(addrs, cmp.Or(n.AdvertisedHTTP, n.HTTP))
+	}
+	switch {
+	case c.Nodes[0].Etcd:
+		return []string{"--initial-cluster", strings.Join(members, ",")}
+	case len(c.Nodes) == 1:
+		return nil
+	}
+	return []string{"-join", strings.Join(addrs, ","), "-bootstrap-expect", strconv.Itoa(len(c.Nodes))}
+}
+
+// Start starts all nodes, and waits until the cluster is ready. Close it even if that fails.
+func (c *Cluster) Start(ctx context.Context) error {
+	for _, n := range c.Nodes {
+		if err := n.Start(); err != nil {
+			return err
+		}
+	}
+	return c.Await(ctx, "the cluster to be ready", pollInterval, c.Ready)
+}
+
+// Ready returns an error unless every node is ready, and knows all as voters.
+func (c *Cluster) Ready(ctx context.Context) error {
+	for _, n := range c.Nodes {
+		if err := n.Ready(ctx); err != nil {
+			return err
+		}
+		if err := n.KnowsVoters(ctx, c.Nodes...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Endpoints returns the URLs at which clients reach the nodes.
 func (c *Cluster) Endpoints() []string {
 	var all []string
-	for _, n := range c.nodes {
-		all = append(all, "http://"+n.http)
+	for _, n := range c.Nodes {
+		all = append(all, n.Endpoint())
 	}
 	return all
 }
@@ -89,25 +114,26 @@ func (c *Cluster) Endpoints() []string {
 // CPU returns the total processor time of the nodes: see [Process.CPU].
 func (c *Cluster) CPU() time.Duration {
 	var all time.Duration
-	for _, n := range c.nodes {
-		all += n.Process.CPU()
+	for _, n := range c.Nodes {
+		all += n.CPU()
 	}
 	return all
 }
 
 // Memory returns the peak memory use of node i: see [Process.Memory].
-func (c *Cluster) Memory(i int) int64 { return c.nodes[i].Memory() }
+func (c *Cluster) Memory(i int) int64 { return c.Nodes[i].Memory() }
 
-// Leader waits for a leader and returns its index.
+// Leader waits until a node reports that it is the leader, and returns its index.
 func (c *Cluster) Leader(ctx context.Context) (i int, err error) {
-	err = c.await(ctx, func(ctx context.Context) error {
-		members, err := c.client.Members(ctx)
-		if err != nil {
-			return err
-		}
-		i = slices.IndexFunc(c.nodes, func(n *node) bool { return n.id == members.Leader })
+	err = c.Await(ctx, "a leader", pollInterval, func(ctx context.Context) error {
+		failures := errors.New("no node is the leader")
+		i = slices.IndexFunc(c.Nodes, func(n *Node) bool {
+			s, err := n.status(ctx)
+			failures = errors.Join(failures, err)
+			return err == nil && s.leads
+		})
 		if i < 0 {
-			return errors.New("there is no leader")
+			return failures
 		}
 		return nil
 	})
@@ -115,96 +141,75 @@ func (c *Cluster) Leader(ctx context.Context) (i int, err error) {
 }
 
 // Kill kills node i, as in a crash.
-func (c *Cluster) Kill(i int) {
-	c.nodes[i].Kill()
-}
+func (c *Cluster) Kill(i int) { c.Nodes[i].Kill() }
 
 // Stop shuts node i down gracefully, as a service manager would, and waits for it to exit.
-func (c *Cluster) Stop(i int) {
-	c.nodes[i].Process.Stop(stopGrace)
-}
+func (c *Cluster) Stop(i int) { c.Nodes[i].Stop(stopGrace) }
 
 // stopGrace exceeds a node's own shutdown timeout.
 const stopGrace = time.Minute
 
-// Restart kills node i if it is running, starts it again and waits until it has caught up.
-func (c *Cluster) Restart(ctx context.Context, i int) (err error) {
-	c.Kill(i)
-	n := c.nodes[i]
-	if n.Process, err = Start(n.log, n.Cmd.Path, n.args...); err != nil {
+// Restart kills node i if it is running, starts it again and waits until it is ready.
+func (c *Cluster) Restart(ctx context.Context, i int) error {
+	n := c.Nodes[i]
+	n.Kill()
+	if err := n.Start(); err != nil {
 		return err
 	}
-	return c.await(ctx, func(ctx context.Context) error {
-		s, err := c.client.Status(ctx, n.http)
-		if err == nil && (!s.CaughtUp || s.Leader == nil) {
-			err = errors.New("it is catching up")
-		}
-		return err
-	})
+	return c.Await(ctx, n.ID+" to be ready", pollInterval, n.Ready)
 }
 
-// Close stops the nodes.
+// KillAll kills the nodes at the same time.
+func (c *Cluster) KillAll() {
+	var killing sync.WaitGroup
+	for _, n := range c.Nodes {
+		if n.Process != nil {
+			killing.Go(n.Kill)
+		}
+	}
+	killing.Wait()
+}
+
+// Close kills the nodes, since a graceful shutdown would save nothing useful.
 func (c *Cluster) Close() error {
-	var stopping sync.WaitGroup
-	for _, n := range c.nodes {
-		stopping.Go(n.Kill) // a graceful shutdown would save nothing useful
-	}
-	stopping.Wait()
-	if c.client != nil {
-		c.client.Close()
-	}
+	c.KillAll()
 	if c.remove == "" {
 		return nil
 	}
 	return os.RemoveAll(c.remove)
 }
 
-// complete returns nil once all nodes are voters and there is a leader.
-func (c *Cluster) complete(ctx context.Context) error {
-	members, err := c.client.Members(ctx)
-	if err != nil {
-		return err
-	}
-	voters := 0
-	for _, m := range members.Members {
-		if m.Role == "voter" || m.Role == "leader" {
-			voters++
-		}
-	}
-	if voters < len(c.nodes) || members.Leader == "" {
-		return fmt.Errorf("%d of %d nodes vote", voters, len(c.nodes))
-	}
-	return nil
-}
+const (
+	// patience is far more than a busy machine needs, even to load ten million keys.
+	patience     = 10 * time.Minute
+	pollInterval = 20 * time.Millisecond
+)
 
-// startTimeout is far more than a busy machine needs, even to load ten million keys.
-const startTimeout = 10 * time.Minute
-
-// await polls until cond returns nil. It gives up if a node exits.
-func (c *Cluster) await(ctx context.Context, cond func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+// Await polls until cond returns nil. It gives up if a node has failed.
+func (c *Cluster) Await(ctx context.Context, want string, interval time.Duration, cond func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	for {
 		err := cond(ctx)
 		if err == nil {
 			return nil
 		}
-		if err := c.ended(); err != nil {
+		if err := c.Failure(); err != nil {
 			return err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w; last error: %w", ctx.Err(), err)
-		case <-time.After(10 * time.Millisecond):
+			return fmt.Errorf("waiting for %s: %w; last error: %w", want, ctx.Err(), err)
+		case <-time.After(interval):
 		}
 	}
 }
 
-// ended returns an error if a node has exited unexpectedly.
-func (c *Cluster) ended() error {
-	for _, n := range c.nodes {
-		if n.Failed() {
-			return fmt.Errorf("%s has ended: %s", n.id, n.LastWords())
+// Failure returns an error if a node has exited unexpectedly.
+func (c *Cluster) Failure() error {
+	for _, n := range c.Nodes {
+		if n.Process != nil && n.Failed() {
+			return fmt.Errorf("%s has ended: %s", n.ID, n.LastWords())
 		}
 	}
 	return nil

@@ -27,9 +27,13 @@ type Process struct {
 
 // Start runs program and appends its output to the file log. On Linux it dies with its parent.
 func Start(log, program string, args ...string) (*Process, error) {
+	return StartCommand(log, command(program, args...))
+}
+
+func command(program string, args ...string) *exec.Cmd {
 	cmd := exec.Command(program, args...)
 	cmd.Env, cmd.SysProcAttr = environment(), attributes()
-	return StartCommand(log, cmd)
+	return cmd
 }
 
 // StartCommand starts cmd, and appends its output to the file log. The writers that cmd already has
