@@ -68,7 +68,7 @@ func (c *Cluster) now() time.Duration { return time.Since(c.start) }
 func startCluster(ctx context.Context, o Options) (*Cluster, error) {
 	o.UntrustedLock = cmp.Or(o.UntrustedLock, new(sync.Mutex))
 	c := &Cluster{opts: o, start: time.Now(), canceled: ctx.Done()}
-	c.network = newNetwork(c.ownerOf)
+	c.network = NewNetwork(c.must)
 	err := c.prepare()
 	if err == nil {
 		err = c.startNodes(ctx)
@@ -103,19 +103,29 @@ func (c *Cluster) prepare() error {
 	}
 	c.secured.join = filepath.Join(c.opts.Dir, "join.token")
 	for i := range c.opts.Nodes {
-		n := &node{c: c, number: i, id: fmt.Sprint("node", i), generations: 1, http: c.address(httpPort, i)}
-		n.home = filepath.Join(c.opts.Dir, n.id)
+		n := &node{c: c, number: i, generations: 1}
+		n.ID, n.HTTPS = fmt.Sprint("node", i), c.opts.Secured
+		n.HTTP, n.AdvertisedHTTP = c.address(httpPort, i), c.advertised(httpPort, i)
+		n.Raft, n.AdvertisedRaft = c.address(raftPort, i), c.advertised(raftPort, i)
+		n.home = filepath.Join(c.opts.Dir, n.ID)
+		n.Dir = filepath.Join(n.home, "data")
 		c.nodes = append(c.nodes, n)
 	}
-	for _, n := range c.nodes { // connections may arrive from here on
-		if err := errors.Join(os.MkdirAll(n.home, 0o700), c.openProxies(n)); err != nil {
+	for _, n := range c.nodes {
+		if err := os.MkdirAll(n.home, 0o700); err != nil {
 			return err
+		}
+		if c.router == nil {
+			if err := c.network.Add(&n.Node); err != nil {
+				return err
+			}
 		}
 		if c.lacks[disks] == nil {
 			var err error
 			if n.disk, err = newDisk(n.home); err != nil {
 				return err
 			}
+			n.Dir = filepath.Join(n.disk.at, "data")
 		}
 	}
 	return c.connect()
@@ -166,7 +176,7 @@ var errEnded = errors.New("process exited")
 
 // awaitVoter waits until the node is a voter and has caught up with the leader.
 func (c *Cluster) awaitVoter(ctx context.Context, n *node) error {
-	return c.await(ctx, n, "a voter", c.isVoter)
+	return c.await(ctx, n, "a voter", isVoter)
 }
 
 // awaitJoined waits until a new node is a voter and ready, as an operator must before giving up
@@ -187,19 +197,19 @@ func (c *Cluster) await(ctx context.Context, n *node, what string, is func(conte
 			return nil
 		}
 		select {
-		case <-n.exited:
-			return fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastOutput())
+		case <-n.Current().Exited:
+			return fmt.Errorf("%s: %w: %s", n.ID, errEnded, n.Current().LastWords())
 		case <-c.canceled:
 			return errors.New("run aborted")
 		case <-ctx.Done():
-			return fmt.Errorf("%s did not become %s: %w; output: %s", n.id, what, err, n.lastOutput())
+			return fmt.Errorf("%s did not become %s: %w; output: %s", n.ID, what, err, n.Current().LastWords())
 		case <-time.After(pollInterval):
 		}
 	}
 }
 
 func (c *Cluster) isReady(ctx context.Context, n *node) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.url()+"/readyz", nil)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Endpoint()+"/readyz", nil)
 	if err != nil {
 		return err
 	}
@@ -215,26 +225,11 @@ func (c *Cluster) isReady(ctx context.Context, n *node) error {
 	return nil
 }
 
-func (c *Cluster) isVoter(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	status, err := c.client.Status(ctx, n.url())
-	if err != nil {
+func isVoter(ctx context.Context, n *node) error {
+	if err := n.Ready(ctx); err != nil {
 		return err
 	}
-	if !status.CaughtUp || status.Leader == nil {
-		return errors.New("it has not caught up")
-	}
-	members, err := c.client.Members(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range members.Members {
-		if m.ID == n.id && (m.Role == "voter" || m.Role == "leader") {
-			return nil
-		}
-	}
-	return errors.New("not a voter")
+	return n.KnowsVoters(ctx, &n.Node)
 }
 
 // release removes the nodes' disks. If keep is true, it first copies their data.
@@ -245,7 +240,7 @@ func (c *Cluster) release(keep bool) error {
 			continue
 		}
 		if keep {
-			errs = append(errs, os.CopyFS(filepath.Join(n.home, "data"), os.DirFS(n.data())))
+			errs = append(errs, os.CopyFS(filepath.Join(n.home, "data"), os.DirFS(n.Dir)))
 		}
 		errs = append(errs, n.disk.remove())
 		n.disk = nil
@@ -256,7 +251,7 @@ func (c *Cluster) release(keep bool) error {
 // kill kills all nodes.
 func (c *Cluster) kill() {
 	for _, n := range c.nodes {
-		if n.process != nil {
+		if n.Current() != nil {
 			_ = stop(syscall.SIGKILL, n) // SIGKILL always works
 		}
 	}
@@ -314,16 +309,6 @@ func (c *Cluster) advertised(port, number int) string {
 		port += proxyOffset
 	}
 	return c.address(port, number)
-}
-
-func (c *Cluster) openProxies(n *node) (err error) {
-	if c.router != nil {
-		return nil
-	}
-	for _, port := range []int{httpPort, raftPort} {
-		err = errors.Join(err, c.network.Proxy(c.advertised(port, n.number), n.id, c.address(port, n.number)))
-	}
-	return err
 }
 
 // dialer connects clients to nodes.

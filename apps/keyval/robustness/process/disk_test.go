@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
@@ -92,7 +93,7 @@ func TestNodeDoesNotSeePowerCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = out.Read(make([]byte, 1))
-		err = errors.Join(err, (&node{disk: d, process: writer.Process}).cutPower())
+		err = errors.Join(err, (&node{disk: d, Node: fleet.Node{Process: &fleet.Process{Cmd: writer}}}).cutPower())
 		seen, readErr := io.ReadAll(out)
 		_ = writer.Wait() // reports the kill
 		if err := errors.Join(err, readErr, d.unmount(), d.mount()); err != nil {

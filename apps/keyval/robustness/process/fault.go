@@ -203,7 +203,7 @@ func (c *Cluster) leader(ctx context.Context) *node {
 	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
 	defer cancel()
 	for _, n := range c.nodes {
-		if s, err := c.client.Status(ctx, n.url()); err == nil && s.Node.State == "leader" {
+		if s, err := c.client.Status(ctx, n.Endpoint()); err == nil && s.Node.State == "leader" {
 			return n
 		}
 	}
@@ -213,7 +213,7 @@ func (c *Cluster) leader(ctx context.Context) *node {
 func names(nodes []*node) string {
 	var all []string
 	for _, n := range nodes {
-		all = append(all, n.id)
+		all = append(all, n.ID)
 	}
 	return strings.Join(all, " ")
 }

@@ -36,7 +36,7 @@ func (inj *injector) abuse(ctx context.Context) {
 	from := inj.c.now()
 	ctx, cancel := context.WithTimeout(ctx, inj.between(7*time.Second, 12*time.Second))
 	defer cancel()
-	stopClients, err := inj.c.startUntrusted(untrustedClients{HTTP: n.http, Raft: inj.c.address(raftPort, n.number), Crowd: inj.c.maxUntrusted})
+	stopClients, err := inj.c.startUntrusted(untrustedClients{HTTP: n.HTTP, Raft: n.Raft, Crowd: inj.c.maxUntrusted})
 	if err != nil {
 		inj.c.must(err)
 		return
@@ -47,9 +47,9 @@ func (inj *injector) abuse(ctx context.Context) {
 	}
 	stopClients()
 	if memory > maxMemory {
-		inj.c.fail("%s took %d MiB of memory for untrusted clients", n.id, memory>>20)
+		inj.c.fail("%s took %d MiB of memory for untrusted clients", n.ID, memory>>20)
 	}
-	inj.c.record("abuse", n.id, from, fmt.Sprintf("%d open files, %d MiB of memory", peakFiles, memory>>20))
+	inj.c.record("abuse", n.ID, from, fmt.Sprintf("%d open files, %d MiB of memory", peakFiles, memory>>20))
 }
 
 // startUntrusted runs the untrusted clients in a separate process. In this one, they would
@@ -97,13 +97,13 @@ func connectionBudget() int {
 
 // openFiles returns the number of files that the node has open, including connections.
 func (n *node) openFiles() int {
-	all, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.pid())) // it may have ended
+	all, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", n.Current().PID())) // it may have ended
 	return len(all)
 }
 
 // memory returns the node's resident memory in bytes, or 0 if it is not running.
 func (n *node) memory() int {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.pid()))
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", n.Current().PID()))
 	fields := strings.Fields(string(b))
 	if err != nil || len(fields) < 2 {
 		return 0

@@ -29,17 +29,17 @@ func (inj *injector) damage(ctx context.Context, n *node) {
 	defer inj.c.disks.Unlock()
 	from := inj.c.now()
 	inj.c.must(stop(syscall.SIGTERM, n)) // after a kill, the guard may be behind by 100 ms
-	what, err := inj.corrupt(n.data())
+	what, err := inj.corrupt(n.Dir)
 	inj.c.must(err)
 	inj.c.must(n.launch(false))
 	note := what + ": it serves"
 	if err := inj.c.awaitVoter(ctx, n); errors.Is(err, errEnded) {
-		note = what + ": " + n.lastOutput()
+		note = what + ": " + n.Current().LastWords()
 	}
 	tick.Sleep(ctx, inj.between(0, 3*time.Second))
 	inj.c.must(stop(syscall.SIGKILL, n))
 	inj.c.renew(n)
-	inj.c.record("damage", n.id, from, note)
+	inj.c.record("damage", n.ID, from, note)
 }
 
 // corrupt flips a bit in a file, zeroes part of it or truncates it, and returns a
@@ -97,15 +97,15 @@ func (inj *injector) migrate(_ context.Context, n *node) {
 	}
 	moving, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	out, err := exec.CommandContext(moving, inj.c.opts.Binary, "log", "migrate", "-prune", "-to", to, n.data()).CombinedOutput()
+	out, err := exec.CommandContext(moving, inj.c.opts.Binary, "log", "migrate", "-prune", "-to", to, n.Dir).CombinedOutput()
 	note := "to " + to
 	if moving.Err() != nil && limit < nodeTimeout {
 		note += ", cut short"
 	} else if err != nil {
-		inj.c.fail("%s failed to migrate to %s: %v: %s", n.id, to, err, out)
+		inj.c.fail("%s failed to migrate to %s: %v: %s", n.ID, to, err, out)
 	}
 	inj.c.must(n.start())
-	inj.c.record("migrate", n.id, from, note)
+	inj.c.record("migrate", n.ID, from, note)
 }
 
 // failSync makes a node's syncs fail. The node must exit, because its writes may be lost
@@ -121,17 +121,17 @@ func (inj *injector) failSync(ctx context.Context, n *node) {
 		select {
 		case <-gone:
 		case <-time.After(nodeTimeout):
-			inj.c.fail("%s kept running after %s", n.id, call)
+			inj.c.fail("%s kept running after %s", n.ID, call)
 		}
 		break
 	}
 	inj.c.must(stop(syscall.SIGKILL, n))
-	note := "it ended: " + n.lastOutput()
-	if n.code < 0 { // killed by the signal
+	note := "it ended: " + n.Current().LastWords()
+	if n.code() < 0 { // killed by the signal
 		note = "it had nothing to sync" // as when it is cut off from the others
 	}
 	inj.c.must(n.start())
-	inj.c.record("failed sync", n.id, from, note)
+	inj.c.record("failed sync", n.ID, from, note)
 }
 
 // slowSyncs delays a node's syncs.
@@ -139,7 +139,7 @@ func (inj *injector) slowSyncs(ctx context.Context, n *node) {
 	from := inj.c.now()
 	delay := inj.between(5*time.Millisecond, 500*time.Millisecond)
 	inj.traceSyncs(ctx, n, inj.between(time.Second, 5*time.Second), fmt.Sprintf("delay_enter=%d", delay.Microseconds()))
-	inj.c.record("slow syncs", n.id, from, "by "+delay.Round(time.Millisecond).String())
+	inj.c.record("slow syncs", n.ID, from, "by "+delay.Round(time.Millisecond).String())
 }
 
 // traceSyncs uses strace to inject a fault into each of the node's syncs, until the
@@ -148,12 +148,12 @@ func (inj *injector) traceSyncs(ctx context.Context, n *node, timeout time.Durat
 	tracing, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	file := filepath.Join(n.home, "syncs.trace")
-	trace := exec.CommandContext(tracing, "strace", "-f", "-y", "-qq", "-o", file, "-p", strconv.Itoa(n.pid()),
+	trace := exec.CommandContext(tracing, "strace", "-f", "-y", "-qq", "-o", file, "-p", strconv.Itoa(n.Current().PID()),
 		"-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:"+inject)
 	trace.Cancel = func() error { return trace.Process.Signal(syscall.SIGTERM) } // strace detaches first
 	trace.WaitDelay = 10 * time.Second
 	if out, err := trace.CombinedOutput(); err != nil && tracing.Err() == nil { // otherwise we stopped it
-		inj.c.fail("strace of %s: %v: %s", n.id, err, out)
+		inj.c.fail("strace of %s: %v: %s", n.ID, err, out)
 	}
 	calls, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -219,11 +219,11 @@ func (inj *injector) fillDisk(_ context.Context, n *node) {
 	note := "it bore it"
 	select {
 	case <-gone:
-		note = "it ended: " + n.lastOutput()
+		note = "it ended: " + n.Current().LastWords()
 	case <-time.After(inj.between(time.Second, 5*time.Second)):
 		inj.c.must(stop(syscall.SIGKILL, n))
 	}
 	inj.c.must(empty())
 	inj.c.must(n.start())
-	inj.c.record("full disk", n.id, from, note)
+	inj.c.record("full disk", n.ID, from, note)
 }

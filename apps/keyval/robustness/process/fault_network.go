@@ -26,7 +26,7 @@ func (c *Cluster) eachLink(f func(from, to *node)) {
 func (inj *injector) degrade(ctx context.Context, name, on string, link func(from, to *node) Link) {
 	from := inj.c.now()
 	links := make(map[[2]string]Link)
-	inj.c.eachLink(func(a, b *node) { links[[2]string{a.id, b.id}] = link(a, b) })
+	inj.c.eachLink(func(a, b *node) { links[[2]string{a.ID, b.ID}] = link(a, b) })
 	length, times, note := inj.between(500*time.Millisecond, 8*time.Second), 1, ""
 	if inj.rand.IntN(3) == 0 {
 		times = 2 + inj.rand.IntN(10)
@@ -51,7 +51,7 @@ func (c *Cluster) setLinks(links map[[2]string]Link) {
 	}
 	var cut [][2]int
 	c.eachLink(func(a, b *node) {
-		if links[[2]string{a.id, b.id}].Cut {
+		if links[[2]string{a.ID, b.ID}].Cut {
 			cut = append(cut, [2]int{a.number, b.number})
 		}
 	})
@@ -110,11 +110,11 @@ func (inj *injector) resets(ctx context.Context) {
 	a := inj.c.nodes[inj.rand.IntN(len(inj.c.nodes))]
 	for range 1 + inj.rand.IntN(10) {
 		for _, b := range inj.c.nodes {
-			inj.c.network.Reset(a.id, b.id)
+			inj.c.network.Reset(a.ID, b.ID)
 		}
 		if !tick.Sleep(ctx, inj.between(0, 500*time.Millisecond)) {
 			break
 		}
 	}
-	inj.c.record("resets", a.id, from, "")
+	inj.c.record("resets", a.ID, from, "")
 }

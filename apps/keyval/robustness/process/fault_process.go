@@ -43,8 +43,8 @@ func (inj *injector) stopAndRestart(ctx context.Context, name string, by syscall
 	inj.c.must(stop(by, nodes...))
 	took := inj.c.now() - from
 	for _, n := range serving {
-		if by == syscall.SIGTERM && n.code != 0 {
-			inj.c.fail("%s was asked to stop, and exited with status %d: %s", n.id, n.code, n.lastOutput())
+		if by == syscall.SIGTERM && n.code() != 0 {
+			inj.c.fail("%s was asked to stop, and exited with status %d: %s", n.ID, n.code(), n.Current().LastWords())
 		}
 	}
 	tick.Sleep(ctx, inj.between(0, 3*time.Second))
@@ -68,7 +68,7 @@ func (inj *injector) pause(ctx context.Context, n *node) {
 	n.signal(syscall.SIGSTOP)
 	tick.Sleep(ctx, inj.between(300*time.Millisecond, 5*time.Second))
 	n.signal(syscall.SIGCONT)
-	inj.c.record("pause", n.id, from, "")
+	inj.c.record("pause", n.ID, from, "")
 }
 
 // replace deletes a member's data. The node that returns under its name is a new member
@@ -81,12 +81,12 @@ func (inj *injector) replace(_ context.Context, n *node) {
 	from := inj.c.now()
 	inj.c.must(stop(syscall.SIGKILL, n))
 	inj.c.renew(n)
-	inj.c.record("replace", n.id, from, "")
+	inj.c.record("replace", n.ID, from, "")
 }
 
 // renew starts a node with an empty data directory and waits until it is a voter again.
 func (c *Cluster) renew(n *node) {
-	c.must(os.RemoveAll(n.data()))
+	c.must(os.RemoveAll(n.Dir))
 	n.generations++
 	c.must(n.start())
 	c.must(c.awaitJoined(context.Background(), n))
@@ -106,16 +106,16 @@ func (inj *injector) drain(ctx context.Context) {
 	defer cancel()
 	for inj.c.setDrained(ctx, n, false) != nil { // it may be down or being replaced
 		if !tick.Sleep(ctx, pollInterval) {
-			inj.c.fail("%s could not be undrained", n.id)
+			inj.c.fail("%s could not be undrained", n.ID)
 			return
 		}
 	}
-	inj.c.record("drain", n.id, from, note)
+	inj.c.record("drain", n.ID, from, note)
 }
 
 func (c *Cluster) setDrained(ctx context.Context, n *node, drained bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	_, err := c.client.ChangeMember(ctx, n.id, api.MemberChange{Drained: &drained})
+	_, err := c.client.ChangeMember(ctx, n.ID, api.MemberChange{Drained: &drained})
 	return err
 }

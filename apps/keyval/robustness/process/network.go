@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // Link describes the faults in one direction between two nodes. The zero value is a
@@ -31,10 +33,10 @@ const resend = 200 * time.Millisecond
 // Network proxies the connections between nodes. Each node listens on its own address and
 // advertises the address of a proxy.
 type Network struct {
-	// who returns the node at the other end of a connection, or "" for a client.
-	who func(*net.TCPConn) string
+	report func(error)
 
 	mu      sync.Mutex
+	members []*member
 	links   map[[2]string]Link
 	changed chan struct{}           // closed when links has changed
 	busy    map[[2]string]time.Time // until when each limited link is transmitting
@@ -52,14 +54,24 @@ type proxyConn struct {
 	ends     [2]*net.TCPConn
 }
 
-func newNetwork(who func(*net.TCPConn) string) *Network {
-	n := &Network{who: who, changed: make(chan struct{}), open: make(map[*proxyConn]struct{})}
+// NewNetwork returns a network without nodes. It calls report if it cannot find out where a connection
+// comes from.
+func NewNetwork(report func(error)) *Network {
+	n := &Network{report: report, changed: make(chan struct{}), open: make(map[*proxyConn]struct{})}
 	n.ended, n.end = context.WithCancel(context.Background())
 	return n
 }
 
-// Proxy opens a proxy at the address at, for the node that listens on target.
-func (n *Network) Proxy(at, node, target string) error {
+// Add opens proxies at the advertised addresses of a node that has not started yet.
+func (n *Network) Add(node *fleet.Node) error {
+	n.mu.Lock()
+	n.members = append(n.members, &member{Node: node})
+	n.mu.Unlock()
+	return errors.Join(n.proxy(node.AdvertisedHTTP, node.ID, node.HTTP), n.proxy(node.AdvertisedRaft, node.ID, node.Raft))
+}
+
+// proxy opens a proxy at the address at, for the node that listens on target.
+func (n *Network) proxy(at, node, target string) error {
 	l, err := net.Listen("tcp", at)
 	if err != nil {
 		return err
@@ -123,7 +135,7 @@ func (c *proxyConn) abort() {
 
 func (n *Network) connect(near *net.TCPConn, to, target string) {
 	defer near.Close() //nolint:errcheck // nothing is lost
-	from := n.who(near)
+	from := n.ownerOf(near)
 	if n.pass(from, to, time.Now()) != nil {
 		return
 	}

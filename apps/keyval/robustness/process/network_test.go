@@ -11,7 +11,7 @@ import (
 
 func TestConnectionsShareAThinLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(nil)
+		n := NewNetwork(nil)
 		defer n.Close()
 		n.Set(map[[2]string]Link{{"a", "b"}: {BytesPerSecond: 1000}})
 		began := time.Now()

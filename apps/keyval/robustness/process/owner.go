@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // ownerOf returns the ID of the node at the other end of a connection, or "". On a loopback
@@ -21,19 +23,31 @@ import (
 //
 // A node under abuse has thousands of files. It is searched last, because that would delay the
 // connections between the others until they time out.
-func (c *Cluster) ownerOf(conn *net.TCPConn) string {
+func (n *Network) ownerOf(conn *net.TCPConn) string {
 	accepted := time.Now()
 	socket, err := otherEnd(conn)
-	if c.must(err); socket == "" {
+	if err != nil {
+		n.report(err)
+	}
+	if socket == "" {
 		return ""
 	}
-	bySize := func(a, b *node) int { return cmp.Compare(a.files.size.Load(), b.files.size.Load()) }
-	for _, n := range slices.SortedFunc(slices.Values(c.nodes), bySize) {
-		if n.files.has(n.pid(), socket, accepted) {
-			return n.id
+	n.mu.Lock()
+	members := slices.Clone(n.members)
+	n.mu.Unlock()
+	slices.SortFunc(members, func(a, b *member) int { return cmp.Compare(a.files.size.Load(), b.files.size.Load()) })
+	for _, m := range members {
+		if p := m.Current(); p != nil && m.files.has(p.PID(), socket, accepted) {
+			return m.ID
 		}
 	}
 	return ""
+}
+
+// A member is a node of a [Network].
+type member struct {
+	*fleet.Node
+	files fileTable
 }
 
 // A fileTable caches the open files of a process, so that concurrent lookups read them once.

@@ -5,8 +5,11 @@ package process
 import (
 	"net"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // connection returns both ends of a new connection.
@@ -30,14 +33,17 @@ func connection(t *testing.T) (near, far *net.TCPConn) {
 
 // A link's faults are those of the node that a connection comes from.
 func TestOwnerOfAConnection(t *testing.T) {
-	abused := &node{id: "abused"}
+	withPID := func(id string, pid int) *member {
+		return &member{Node: &fleet.Node{ID: id, Process: &fleet.Process{Cmd: &exec.Cmd{Process: &os.Process{Pid: pid}}}}}
+	}
+	abused := withPID("abused", os.Getppid())
 	abused.files.size.Store(defaultUntrusted)
-	c := &Cluster{nodes: []*node{
-		abused, {id: "parent", process: &os.Process{Pid: os.Getppid()}}, {id: "self", process: &os.Process{Pid: os.Getpid()}},
-	}}
+	n := NewNetwork(func(err error) { t.Error(err) })
+	defer n.Close()
+	n.members = []*member{abused, {Node: &fleet.Node{ID: "not started"}}, withPID("parent", os.Getppid()), withPID("self", os.Getpid())}
 	for _, linger := range []int{0, -1} { // a reset, and an orderly close
 		near, far := connection(t)
-		if got := c.ownerOf(far); got != "self" {
+		if got := n.ownerOf(far); got != "self" {
 			t.Errorf("the owner is %q, want self", got)
 		}
 		if err := near.SetLinger(linger); err != nil {
@@ -46,8 +52,8 @@ func TestOwnerOfAConnection(t *testing.T) {
 		if err := near.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if got := c.ownerOf(far); got != "" || c.broken != nil {
-			t.Errorf("a closed connection has the owner %q and the errors %q, want none", got, c.broken)
+		if got := n.ownerOf(far); got != "" {
+			t.Errorf("a closed connection has the owner %q, want none", got)
 		}
 	}
 	if !abused.files.read.IsZero() {

@@ -155,7 +155,7 @@ type Workload interface {
 func (c *Cluster) runWorkload(ctx context.Context) (*Result, error) {
 	var addrs []string
 	for _, n := range c.nodes {
-		addrs = append(addrs, n.http)
+		addrs = append(addrs, n.HTTP)
 	}
 	finish := c.opts.Workload.Start(addrs)
 	injecting, stopFaults := context.WithTimeout(ctx, c.opts.Length)

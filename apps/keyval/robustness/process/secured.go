@@ -28,7 +28,7 @@ type credentials struct {
 // logIn reads the administrator's credentials that the first node created. It writes a
 // join token for the other nodes, and for nodes that later lose their disks.
 func (c *Cluster) logIn(ctx context.Context, founder *node) error {
-	security := filepath.Join(founder.data(), "security")
+	security := filepath.Join(founder.Dir, "security")
 	text, err := c.awaitFile(ctx, founder, filepath.Join(security, "root.token"))
 	if err != nil {
 		return err
@@ -64,31 +64,26 @@ func (c *Cluster) awaitFile(ctx context.Context, n *node, name string) ([]byte, 
 			return text, nil
 		}
 		select {
-		case <-n.exited:
-			return nil, fmt.Errorf("%s: %w: %s", n.id, errEnded, n.lastOutput())
+		case <-n.Current().Exited:
+			return nil, fmt.Errorf("%s: %w: %s", n.ID, errEnded, n.Current().LastWords())
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%s created no credentials: %w; output: %s", n.id, err, n.lastOutput())
+			return nil, fmt.Errorf("%s created no credentials: %w; output: %s", n.ID, err, n.Current().LastWords())
 		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// url returns the URL at which clients reach the node.
-func (n *node) url() string {
-	if n.c.opts.Secured {
-		return "https://" + n.http
-	}
-	return "http://" + n.http
-}
-
 func (c *Cluster) urls() (all []string) {
 	for _, n := range c.nodes {
-		all = append(all, n.url())
+		all = append(all, n.Endpoint())
 	}
 	return all
 }
 
 func (c *Cluster) connect() (err error) {
+	for _, n := range c.nodes {
+		n.Access = client.Options{Transport: c.transport(""), Token: c.secured.root.Secret, Timeout: 2 * time.Second}
+	}
 	c.client, err = client.New(c.urls(), client.Options{Transport: c.transport(""), Token: c.secured.root.Secret})
 	return err
 }
