@@ -22,6 +22,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
+	"github.com/forkbikash/keyval/apps/keyval/robustness/process"
 )
 
 // TestControlPlane writes objects through a real control plane while the store's leader is killed, and
@@ -80,18 +82,32 @@ func TestControlPlane(t *testing.T) {
 	checkWatches()
 }
 
+const nodes = 3
+
 // A store is a keyval cluster that can lose nodes.
 type store struct {
 	*fleet.Cluster
 	t       *testing.T
-	network *network
+	network *process.Network   // between the nodes; clients still reach one that is cut off
 	clients []*clientv3.Client // one for each node
 }
 
 func startStore(t *testing.T) *store {
 	t.Helper()
-	s := &store{t: t}
-	s.Cluster, s.network = startRelayed(t)
+	s := &store{t: t, Cluster: harness.NewCluster(t, nodes), network: process.NewNetwork(func(err error) { t.Error(err) })}
+	for _, n := range s.Nodes {
+		n.AdvertisedHTTP, n.AdvertisedRaft = harness.Addr(t), harness.Addr(t)
+	}
+	t.Cleanup(s.network.Close) // before its addresses are released
+	for _, n := range s.Nodes {
+		if err := s.network.Add(n); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.Configure([]string{program})
+	if err := s.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	for _, endpoint := range s.Endpoints() {
 		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop()})
 		if err != nil {
@@ -128,7 +144,12 @@ func (s *store) killLeader(w *writers) {
 // still sends requests to it.
 func (s *store) isolate(w *writers, node int) {
 	s.t.Helper()
-	s.network.cutOff(node)
+	cuts := map[[2]string]process.Link{}
+	for _, other := range s.Nodes {
+		cuts[[2]string{s.Nodes[node].ID, other.ID}] = process.Link{Cut: true}
+		cuts[[2]string{other.ID, s.Nodes[node].ID}] = process.Link{Cut: true}
+	}
+	s.network.Set(cuts)
 	w.await(fmt.Sprintf("node %d to have no leader while it is cut off", node), func(ctx context.Context) error {
 		status, err := s.clients[node].Status(ctx, s.Endpoints()[node])
 		if err == nil && status.Leader != 0 {
@@ -137,7 +158,7 @@ func (s *store) isolate(w *writers, node int) {
 		return err
 	})
 	w.awaitProgress("while a node is cut off")
-	s.network.heal()
+	s.network.Set(nil)
 	w.awaitProgress("after the cut")
 }
 

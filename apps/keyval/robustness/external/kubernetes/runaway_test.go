@@ -40,7 +40,7 @@ func TestRunaway(t *testing.T) {
 	harness.SkipInCI(t)
 	t.Parallel()
 	bin := kubernetesPrograms(t)
-	c, _ := startRelayed(t)
+	c := harness.StartCluster(t, nodes)
 	keyval := func(args ...string) string {
 		out, _ := exec.CommandContext(t.Context(), program, append(args, "-endpoints="+strings.Join(c.Endpoints(), ","))...).CombinedOutput()
 		return string(out)

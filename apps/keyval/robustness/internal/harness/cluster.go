@@ -1,6 +1,8 @@
 package harness
 
 import (
+	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -19,14 +21,29 @@ func Timeouts(d time.Duration) []string {
 	return []string{"-heartbeat-timeout=" + d.String(), "-election-timeout=" + d.String()}
 }
 
+// NewNode returns a node with addresses from [Addr], and with its directory and its log in dir.
+func NewNode(t testing.TB, dir, id string) *fleet.Node {
+	t.Helper()
+	return &fleet.Node{ID: id, Dir: filepath.Join(dir, id), HTTP: Addr(t), Raft: Addr(t)}
+}
+
+// NewCluster returns the nodes node0 and following, without commands. They are killed when the test ends.
+func NewCluster(t testing.TB, nodes int) *fleet.Cluster {
+	t.Helper()
+	c, dir := new(fleet.Cluster), Dir(t)
+	for i := range nodes {
+		c.Nodes = append(c.Nodes, NewNode(t, dir, fmt.Sprint("node", i)))
+	}
+	t.Cleanup(c.KillAll)
+	return c
+}
+
 // StartCluster starts voters of [Program] with keyval's flags. They are killed when the test ends.
 func StartCluster(t testing.TB, nodes int, flags ...string) *fleet.Cluster {
 	t.Helper()
-	c, err := fleet.StartCluster(t.Context(), fleet.Options{
-		Program: Program(t), Nodes: nodes, Dir: Dir(t), Flags: Override(slices.Concat(Timeouts(ElectionTimeout), flags)),
-	})
-	must(t, err)
-	t.Cleanup(func() { must(t, c.Close()) })
+	c := NewCluster(t, nodes)
+	c.Configure([]string{Program(t)}, Override(slices.Concat(Timeouts(ElectionTimeout), flags))...)
+	must(t, c.Start(t.Context()))
 	return c
 }
 
