@@ -60,7 +60,11 @@ func StartCluster(ctx context.Context, o Options) (_ *Cluster, err error) {
 // follow command, and include the given flags.
 func (c *Cluster) Configure(command []string, flags ...string) {
 	for _, n := range c.Nodes {
-		n.Command = slices.Concat(command, n.Args(append(c.BootstrapFlags(), flags...)...))
+		all := flags
+		if n.Etcd || len(c.Nodes) > 1 { // a single keyval needs no flags for that
+			all = append(c.BootstrapFlags(), flags...)
+		}
+		n.Command = slices.Concat(command, n.Args(all...))
 	}
 }
 
@@ -70,11 +74,8 @@ func (c *Cluster) BootstrapFlags() []string {
 	for _, n := range c.Nodes {
 		members, addrs = append(members, n.ID+"="+n.peerURL()), append(addrs, cmp.Or(n.AdvertisedHTTP, n.HTTP))
 	}
-	switch {
-	case c.Nodes[0].Etcd:
+	if c.Nodes[0].Etcd {
 		return []string{"--initial-cluster", strings.Join(members, ",")}
-	case len(c.Nodes) == 1:
-		return nil
 	}
 	return []string{"-join", strings.Join(addrs, ","), "-bootstrap-expect", strconv.Itoa(len(c.Nodes))}
 }

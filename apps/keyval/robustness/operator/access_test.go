@@ -38,7 +38,7 @@ type admin struct{ name, token, tokenID string }
 const adminPrefix = "admin-"
 
 func (c *cluster) securityFile(name string) string {
-	return filepath.Join(c.nodes[0].data, "security", name)
+	return filepath.Join(c.nodes[0].Dir, "security", name)
 }
 
 // readRootToken reads the token that a new secured cluster has written.
@@ -187,7 +187,7 @@ func restoreAccess(c *cluster) {
 
 // importFlags returns the flags with which an import reads this cluster.
 func (c *cluster) importFlags() string {
-	flags := "-from-etcd " + c.url(pick(c.rand, c.nodes...))
+	flags := "-from-etcd " + pick(c.rand, c.nodes...).Endpoint()
 	if !c.secured {
 		return flags
 	}

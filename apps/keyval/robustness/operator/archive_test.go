@@ -116,8 +116,10 @@ func recoverBehindArchive(c *cluster) {
 	dir, archiver := c.startArchiver()
 	defer archiver.Kill()
 	n, rest := c.split()
-	c.await(n.id+" to know of the archive", func() error {
-		status, _, err := c.ask(n)
+	c.await(n.ID+" to know of the archive", func() error {
+		kv := c.connect()
+		defer kv.Close()
+		status, err := kv.Status(c.t.Context(), n.Endpoint())
 		if err == nil && !slices.ContainsFunc(status.Archives, func(a api.ArchiveStatus) bool { return !a.Started.IsZero() }) {
 			err = errors.New("its status has none")
 		}
@@ -129,7 +131,7 @@ func recoverBehindArchive(c *cluster) {
 	c.pause()
 	c.awaitArchived(dir, c.acknowledged())
 	c.wipe(rest...)
-	plan := c.succeed("keyval recover %s", n.data).output
+	plan := c.succeed("keyval recover %s", n.Dir).output
 	c.succeed("%s", advice("archive list", plan))
 	c.bringUp(c.nodes...)
 	c.awaitNewer(dir)
@@ -177,8 +179,8 @@ func (c *cluster) snapshotDisks() map[*node]string {
 	copies := map[*node]string{}
 	for _, n := range c.nodes {
 		copies[n] = c.newPath("disk")
-		c.record("%s is copied to %s", n.id, copies[n])
-		c.must(os.CopyFS(copies[n], os.DirFS(n.data)))
+		c.record("%s is copied to %s", n.ID, copies[n])
+		c.must(os.CopyFS(copies[n], os.DirFS(n.Dir)))
 	}
 	return copies
 }
@@ -187,8 +189,8 @@ func (c *cluster) snapshotDisks() map[*node]string {
 func (c *cluster) swapDisks(disks map[*node]string) {
 	c.kill(c.nodes...)
 	for n, other := range disks {
-		c.record("%s swaps its disk with %s", n.id, other)
-		c.must(errors.Join(os.Rename(n.data, other+".old"), os.Rename(other, n.data), os.Rename(other+".old", other)))
+		c.record("%s swaps its disk with %s", n.ID, other)
+		c.must(errors.Join(os.Rename(n.Dir, other+".old"), os.Rename(other, n.Dir), os.Rename(other+".old", other)))
 	}
 	c.bringUp(c.nodes...)
 }

@@ -117,16 +117,16 @@ func (c *cluster) checkHistory(kv *client.Client) {
 	c.mu.Unlock()
 	revision := c.acknowledged()
 	for _, n := range c.nodes {
-		c.await(n.id+" to catch up", func() error {
-			s, err := kv.Status(c.t.Context(), c.url(n))
+		c.await(n.ID+" to catch up", func() error {
+			s, err := kv.Status(c.t.Context(), n.Endpoint())
 			if err == nil && s.Revision < revision {
 				err = fmt.Errorf("it has revision %d, want %d", s.Revision, revision)
 			}
 			if len(s.DivergedFrom) > 0 {
-				c.fail("%s has diverged from %v", n.id, s.DivergedFrom)
+				c.fail("%s has diverged from %v", n.ID, s.DivergedFrom)
 			}
 			if s.Checksum != "" {
-				h.AddState(check.State{Node: n.id, Index: s.AppliedIndex, Checksum: s.Checksum})
+				h.AddState(check.State{Node: n.ID, Index: s.AppliedIndex, Checksum: s.Checksum})
 			}
 			return err
 		})
@@ -195,7 +195,7 @@ func (c *cluster) surroundings() (s surroundings) {
 
 // settings returns the current settings. [client.Client.Settings] may return those of a node that lags.
 func (c *cluster) settings() (string, error) {
-	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, c.url(c.nodes[0])+"/settings?consistency=linearizable", nil)
+	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, c.nodes[0].Endpoint()+"/settings?consistency=linearizable", nil)
 	c.must(err)
 	transport := &http.Transport{DisableKeepAlives: true}
 	if c.secured {

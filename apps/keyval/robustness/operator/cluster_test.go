@@ -7,15 +7,14 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 	"github.com/forkbikash/keyval/client"
-	"github.com/forkbikash/keyval/client/api"
 )
 
 // memoryLimit is that of each node, in MiB.
@@ -36,9 +35,8 @@ type cluster struct {
 
 // node is a machine. It starts with the same flags, as under a service manager, unless it has moved.
 type node struct {
-	id, http, raft, data, log, store string
-
-	process *harness.Process // nil if the operator has stopped it
+	*fleet.Node // its process is nil if the operator has stopped it
+	store       string
 	// setAside has the folders that keyval rejoin has named, and the writes that only they hold.
 	setAside map[string][]string
 }
@@ -47,9 +45,9 @@ func (r *round) newCluster(name string, size int) *cluster {
 	c := &cluster{round: r, name: name, model: newModel(), access: access{announced: map[string]bool{}}}
 	first := r.rand.IntN(len(stores))
 	for i := range size {
-		id := fmt.Sprint(name, i)
-		data := filepath.Join(r.dir, id)
-		c.nodes = append(c.nodes, &node{id: id, http: harness.Addr(r.t), raft: harness.Addr(r.t), data: data, log: data + ".log", store: stores[(first+i)%len(stores)], setAside: map[string][]string{}})
+		n := &node{Node: harness.NewNode(r.t, r.dir, fmt.Sprint(name, i)), store: stores[(first+i)%len(stores)], setAside: map[string][]string{}}
+		n.HTTPS = r.secured
+		c.nodes = append(c.nodes, n)
 	}
 	if r.secured {
 		secret, err := exec.CommandContext(r.t.Context(), r.program, "token", "new").Output()
@@ -73,18 +71,14 @@ func (c *cluster) split() (one *node, rest []*node) {
 	return c.nodes[i], slices.Delete(slices.Clone(c.nodes), i, i+1)
 }
 
-func (c *cluster) url(n *node) string {
-	if c.secured {
-		return "https://" + n.http
-	}
-	return "http://" + n.http
-}
+func (c *cluster) endpoints() []string { return asFleet(c.nodes).Endpoints() }
 
-func (c *cluster) endpoints() (all []string) {
-	for _, n := range c.nodes {
-		all = append(all, c.url(n))
+func asFleet(nodes []*node) *fleet.Cluster {
+	c := new(fleet.Cluster)
+	for _, n := range nodes {
+		c.Nodes = append(c.Nodes, n.Node)
 	}
-	return all
+	return c
 }
 
 // connect returns a new client, which knows nothing of the cluster's past. The caller closes it.
@@ -97,7 +91,7 @@ func (c *cluster) connect() *client.Client {
 // start starts those of the nodes that the operator has stopped.
 func (c *cluster) start(nodes ...*node) {
 	for _, n := range nodes {
-		if n.process == nil {
+		if n.Process == nil {
 			c.launch(n, c)
 		}
 	}
@@ -105,63 +99,57 @@ func (c *cluster) start(nodes ...*node) {
 
 // launch starts a node whose -join names the nodes of a cluster.
 func (c *cluster) launch(n *node, join *cluster) {
-	c.record("%s starts", n.id)
-	var addrs []string
-	for _, other := range join.nodes {
-		addrs = append(addrs, other.http)
-	}
+	c.record("%s starts", n.ID)
 	env := append(slices.Clone(c.env), fmt.Sprintf("GOMEMLIMIT=%dMiB", memoryLimit), fmt.Sprint("KEYVAL_SECURE=", c.secured), "KEYVAL_JOIN_TOKEN="+c.secret)
-	n.process = c.spawn(n.log, env,
-		"-id", n.id, "-haddr", n.http, "-raddr", n.raft, "-log-store", n.store,
-		"-join", strings.Join(addrs, ","), "-bootstrap-expect", fmt.Sprint(len(join.nodes)),
+	n.Process = c.spawn(n.Log(), env, n.Args(append(asFleet(join.nodes).BootstrapFlags(),
+		"-log-store", n.store,
 		"-initial-quota=4GiB", // only the memory is to limit a restore
 		// Short intervals, so that elections are quick, and nodes also start from snapshots.
 		"-heartbeat-timeout=500ms", "-election-timeout=500ms",
 		"-snapshot-interval=2s", "-snapshot-threshold=200", "-trailing-logs=100",
 		"-stall-timeout="+patience.String(), // a stall only means a busy machine
-		n.data,
-	)
+	)...)...).Process
 }
 
 // output returns what the node has printed since it was started.
 func (n *node) output() string {
-	if n.process == nil {
+	if n.Process == nil {
 		return ""
 	}
-	return n.process.Printed()
+	return n.Output()
 }
 
-func (n *node) exited() bool { return !n.process.Running() }
+func (n *node) exited() bool { return !n.Running() }
 
 // lastWords waits for the node to exit by itself, and returns its last lines.
 func (c *cluster) lastWords(n *node) string {
-	c.await(n.id+" to exit", func() error {
+	c.await(n.ID+" to exit", func() error {
 		if !n.exited() {
 			return errors.New("it runs")
 		}
 		return nil
 	})
 	lines := strings.SplitAfter(n.output(), "\n")
-	n.process = nil
+	n.Process = nil
 	words := strings.Join(lines[max(0, len(lines)-20):], "")
-	c.record("%s has exited:\n%s", n.id, words)
+	c.record("%s has exited:\n%s", n.ID, words)
 	return words
 }
 
-func (c *cluster) kill(nodes ...*node) { c.end("is killed", (*harness.Process).Kill, nodes) }
+func (c *cluster) kill(nodes ...*node) { c.end("is killed", (*fleet.Process).Kill, nodes) }
 
 func (c *cluster) stop(nodes ...*node) {
-	c.end("is stopped", func(p *harness.Process) { p.Stop(patience) }, nodes)
+	c.end("is stopped", func(p *fleet.Process) { p.Stop(patience) }, nodes)
 }
 
-func (c *cluster) end(how string, end func(*harness.Process), nodes []*node) {
+func (c *cluster) end(how string, end func(*fleet.Process), nodes []*node) {
 	var ending sync.WaitGroup
 	for _, n := range nodes {
-		if p := n.process; p != nil {
-			c.record("%s %s", n.id, how)
+		if p := n.Process; p != nil {
+			c.record("%s %s", n.ID, how)
 			ending.Go(func() { end(p) })
 		}
-		n.process = nil
+		n.Process = nil
 	}
 	ending.Wait()
 }
@@ -170,8 +158,8 @@ func (c *cluster) end(how string, end func(*harness.Process), nodes []*node) {
 func (c *cluster) wipe(nodes ...*node) {
 	c.kill(nodes...)
 	for _, n := range nodes {
-		c.record("%s loses its disk", n.id)
-		c.must(os.RemoveAll(n.data))
+		c.record("%s loses its disk", n.ID)
+		c.must(os.RemoveAll(n.Dir))
 		clear(n.setAside)
 	}
 }
@@ -188,12 +176,12 @@ func (c *cluster) bringUp(nodes ...*node) {
 			}
 			words := c.lastWords(n)
 			if advised[n] {
-				c.fail("%s exited again after the operator followed its advice: %s", n.id, words)
+				c.fail("%s exited again after the operator followed its advice: %s", n.ID, words)
 			}
 			advised[n] = true
 			line := advice("rejoin", words)
 			if line == "" {
-				c.fail("%s exited without a command that brings it back: %s", n.id, words)
+				c.fail("%s exited without a command that brings it back: %s", n.ID, words)
 			}
 			c.rejoin(n, line)
 			c.start(n)
@@ -206,38 +194,14 @@ func (c *cluster) bringUp(nodes ...*node) {
 func (c *cluster) serving(nodes []*node) error {
 	for _, n := range nodes { // this is much cheaper than a request
 		if !strings.Contains(n.output(), " serves http") {
-			return fmt.Errorf("%s has not said that it serves", n.id)
+			return fmt.Errorf("%s has not said that it serves", n.ID)
 		}
 	}
 	if err := c.readRootToken(); err != nil {
 		return err
 	}
 	for _, n := range nodes {
-		status, members, err := c.ask(n)
-		if err != nil {
-			return err
-		}
-		if !status.CaughtUp || status.Leader == nil {
-			return fmt.Errorf("%s has not caught up", n.id)
-		}
-		for _, want := range nodes {
-			if !slices.ContainsFunc(members.Members, func(m api.Member) bool {
-				return m.ID == want.id && !m.Joining && (m.Role == "voter" || m.Role == "leader")
-			}) {
-				return fmt.Errorf("%s does not know %s as a voter", n.id, want.id)
-			}
-		}
+		n.Access.Token = c.token
 	}
-	return nil
-}
-
-// ask returns a node's own view of itself and its cluster.
-func (c *cluster) ask(n *node) (status api.Status, members api.Cluster, err error) {
-	kv, err := client.New([]string{c.url(n)}, client.Options{Timeout: 5 * time.Second, Token: c.token})
-	c.must(err)
-	defer kv.Close()
-	if status, err = kv.Status(c.t.Context(), c.url(n)); err == nil {
-		members, err = kv.Members(c.t.Context())
-	}
-	return status, members, err
+	return asFleet(nodes).Ready(c.t.Context())
 }

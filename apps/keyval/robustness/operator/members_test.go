@@ -34,8 +34,8 @@ func wipeOne(c *cluster) {
 // either in time or after the node has rejoined.
 func loseLog(c *cluster) {
 	n, _ := c.split()
-	c.await(n.id+" to take a snapshot", func() error {
-		if found, err := filepath.Glob(filepath.Join(n.data, "snapshots", "*[0-9]")); len(found) == 0 {
+	c.await(n.ID+" to take a snapshot", func() error {
+		if found, err := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*[0-9]")); len(found) == 0 {
 			return cmp.Or(err, errors.New("it has none"))
 		}
 		return nil
@@ -43,13 +43,13 @@ func loseLog(c *cluster) {
 	refuses := func(reason string) (words string) {
 		c.start(n)
 		if words = c.lastWords(n); !strings.Contains(words, reason) {
-			c.fail("%s exited without saying %q: %s", n.id, reason, words)
+			c.fail("%s exited without saying %q: %s", n.ID, reason, words)
 		}
 		return words
 	}
 	pick(c.rand, c.stop, c.kill)(n)
-	log, hidden := filepath.Join(n.data, "log"), c.newPath("log")
-	c.record("%s loses its log", n.id)
+	log, hidden := filepath.Join(n.Dir, "log"), c.newPath("log")
+	c.record("%s loses its log", n.ID)
 	c.must(os.Rename(log, hidden))
 	words := refuses("its Raft log is gone")
 	if c.rand.IntN(2) == 0 {
@@ -59,7 +59,7 @@ func loseLog(c *cluster) {
 	c.rejoin(n, advice("rejoin", words))
 	c.bringUp(c.nodes...)
 	c.stop(n)
-	c.record("the earlier log of %s hides its own", n.id)
+	c.record("the earlier log of %s hides its own", n.ID)
 	own := c.newPath("log")
 	c.must(errors.Join(os.Rename(log, own), os.Rename(hidden, log)))
 	refuses("another incarnation")
@@ -69,14 +69,14 @@ func loseLog(c *cluster) {
 // vanish deletes the directories of running nodes, and returns what each then recommends.
 func (c *cluster) vanish(nodes ...*node) (reports []string) {
 	for _, n := range nodes {
-		c.record("%s loses its directory while it runs", n.id)
-		c.await("the deletion of "+n.data, func() error { return os.RemoveAll(n.data) })
+		c.record("%s loses its directory while it runs", n.ID)
+		c.await("the deletion of "+n.Dir, func() error { return os.RemoveAll(n.Dir) })
 	}
 	for _, n := range nodes {
-		c.await(n.id+" to notice", func() error {
+		c.await(n.ID+" to notice", func() error {
 			report := find(`(.*has vanished \(/.*)\n`, n.output())
 			if n.exited() {
-				c.fail("%s exited without its directory: %s", n.id, c.lastWords(n))
+				c.fail("%s exited without its directory: %s", n.ID, c.lastWords(n))
 			} else if report == "" {
 				return errors.New("it has reported nothing")
 			}
@@ -120,7 +120,7 @@ func joinOther(c *cluster) {
 	n, _ := c.split()
 	c.stop(n)
 	c.launch(n, c.other())
-	c.await(n.id+" to exit or serve", func() error {
+	c.await(n.ID+" to exit or serve", func() error {
 		if n.exited() {
 			return nil
 		}
@@ -129,14 +129,14 @@ func joinOther(c *cluster) {
 	if !n.exited() {
 		c.stop(n)
 	} else if words := c.lastWords(n); !strings.Contains(words, "omit -join") {
-		c.fail("%s exited without advising to omit -join: %s", n.id, words)
+		c.fail("%s exited without advising to omit -join: %s", n.ID, words)
 	}
 }
 
 // rejoin runs a keyval rejoin for a stopped node, and confirms if it asks. It must ask if the node has
 // writes that the cluster lacks.
 func (c *cluster) rejoin(n *node, line string) {
-	line, asked := strings.Replace(line, "DIR", n.data, 1), false
+	line, asked := strings.Replace(line, "DIR", n.Dir, 1), false
 	r := c.retry("success", func() (result, bool) {
 		r := c.run("%s", line)
 		if strings.Contains(r.output, "use -yes") {
@@ -156,7 +156,7 @@ func (c *cluster) rejoin(n *node, line string) {
 	n.setAside[folder] = slices.DeleteFunc(c.stranded, func(key string) bool { return slices.Contains(left, key) })
 	c.stranded = left
 	if len(n.setAside[folder]) > 0 && !asked {
-		c.fail("%s had writes that the cluster lacks, but the operator was not asked: %v", n.id, r)
+		c.fail("%s had writes that the cluster lacks, but the operator was not asked: %v", n.ID, r)
 	}
 }
 
@@ -175,7 +175,7 @@ func removeOne(c *cluster) {
 		c.kill(n)
 	}
 	c.retry("success", func() (result, bool) {
-		r := c.run("keyval members remove %s", n.id)
+		r := c.run("keyval members remove %s", n.ID)
 		return r, r.code == 0 || strings.Contains(r.output, "no member has") // an attempt had an unknown outcome
 	})
 }
@@ -183,12 +183,12 @@ func removeOne(c *cluster) {
 // rejoinOne sets the data of a healthy member aside. The command may be killed, and is repeated.
 func rejoinOne(c *cluster) {
 	n, _ := c.split()
-	c.refuse("in use", "keyval rejoin %s", n.data)
+	c.refuse("in use", "keyval rejoin %s", n.Dir)
 	c.stop(n)
-	line := "keyval rejoin " + n.data
+	line := "keyval rejoin " + n.Dir
 	switch c.rand.IntN(3) {
 	case 0:
-		c.interrupt("keyval rejoin -yes %s", n.data)
+		c.interrupt("keyval rejoin -yes %s", n.Dir)
 		if c.rand.IntN(2) == 0 {
 			return // its next start finishes the job, if it has begun
 		}
@@ -205,7 +205,7 @@ func rejoinAll(c *cluster) {
 	pick(c.rand, c.stop, c.kill)(nodes...)
 	for _, n := range nodes {
 		// If a node answers, the command waits for it to find a leader, and the operator gives up.
-		if r := c.runFor(time.Second, "keyval rejoin -yes "+n.data); r.code == 0 {
+		if r := c.runFor(time.Second, "keyval rejoin -yes "+n.Dir); r.code == 0 {
 			c.fail("a node rejoined without a leader: %v", r)
 		}
 	}
@@ -214,7 +214,7 @@ func rejoinAll(c *cluster) {
 // recover makes a stopped node the only member, and returns the keys of the writes that it lacks.
 // The clients must be paused.
 func (c *cluster) recover(n *node) (lacks []string) {
-	line := advice("recover", c.succeed("keyval recover -dry-run %s", n.data).output)
+	line := advice("recover", c.succeed("keyval recover -dry-run %s", n.Dir).output)
 	r := c.succeed("%s", line)
 	return c.discard(c.number(`(?m)^state .* at revision (\d+)`, r)+1, math.MaxUint64)
 }
@@ -255,7 +255,7 @@ func recoverAll(c *cluster) {
 	c.kill(rest...)
 	newest := map[*node][]uint64{}
 	for _, n := range c.nodes {
-		r := c.succeed("keyval recover %s", n.data)
+		r := c.succeed("keyval recover %s", n.Dir)
 		newest[n] = []uint64{c.number(`(?m)^newest .* term (\d+)`, r), c.number(`(?m)^newest +entry (\d+)`, r)}
 	}
 	c.start(c.nodes...)
@@ -269,7 +269,7 @@ func recoverAll(c *cluster) {
 	if len(running) == 0 {
 		c.fail("all recovered nodes have exited")
 	}
-	c.await(running[0].id+" to serve", func() error { return c.serving(running) })
+	c.await(running[0].ID+" to serve", func() error { return c.serving(running) })
 	var line string
 	for _, n := range c.nodes {
 		if n == running[0] {
@@ -277,7 +277,7 @@ func recoverAll(c *cluster) {
 		}
 		words := c.lastWords(n)
 		if line = advice("rejoin", words); line == "" || !strings.Contains(words, "highest term") {
-			c.fail("%s exited without saying how to choose: %s", n.id, words)
+			c.fail("%s exited without saying how to choose: %s", n.ID, words)
 		}
 	}
 	best := slices.MaxFunc(c.nodes, func(a, b *node) int { return slices.Compare(newest[a], newest[b]) })
@@ -285,13 +285,13 @@ func recoverAll(c *cluster) {
 	c.stop(others...)
 	c.bringUp(best)
 	for _, n := range others {
-		c.rejoin(n, strings.Replace(line, "ADDR", best.http, 1))
+		c.rejoin(n, strings.Replace(line, "ADDR", best.HTTP, 1))
 	}
 }
 
 func recoverNeedlessly(c *cluster) {
 	n, _ := c.split()
-	c.refuse("in use|running", "keyval recover %s", n.data)
+	c.refuse("in use|running", "keyval recover %s", n.Dir)
 	c.stop(n)
-	c.refuse("is not lost", "keyval recover %s", n.data)
+	c.refuse("is not lost", "keyval recover %s", n.Dir)
 }

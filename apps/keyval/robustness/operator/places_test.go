@@ -24,7 +24,7 @@ func (c *cluster) some(atLeast int) []*node {
 func (c *cluster) giveNewAddresses(n *node) {
 	addrs, err := fleet.FreeAddrs(2)
 	c.must(err)
-	n.http, n.raft = addrs[0], addrs[1]
+	n.HTTP, n.Raft = addrs[0], addrs[1]
 }
 
 // moveNodes restarts nodes at each other's addresses. One of them may get new ones instead.
@@ -33,14 +33,14 @@ func moveNodes(c *cluster) {
 	pick(c.rand, c.stop, c.kill)(nodes...)
 	first := nodes[0]
 	for _, n := range nodes[1:] {
-		first.http, first.raft, n.http, n.raft = n.http, n.raft, first.http, first.raft
+		first.HTTP, first.Raft, n.HTTP, n.Raft = n.HTTP, n.Raft, first.HTTP, first.Raft
 	}
 	if c.rand.IntN(2) == 0 {
 		c.pause() // the clients resume with the new address
 		c.giveNewAddresses(first)
 	}
 	for _, n := range nodes {
-		c.record("%s moves to %s and %s", n.id, n.http, n.raft)
+		c.record("%s moves to %s and %s", n.ID, n.HTTP, n.Raft)
 	}
 }
 
@@ -51,9 +51,9 @@ func rehearse(c *cluster) {
 	c.stop(originals...)
 	for _, n := range originals {
 		data := c.newPath("copy")
-		c.record("%s is copied to %s", n.id, data)
-		c.must(os.CopyFS(data, os.DirFS(n.data)))
-		copied := &node{id: n.id, data: data, log: data + ".log", store: n.store}
+		c.record("%s is copied to %s", n.ID, data)
+		c.must(os.CopyFS(data, os.DirFS(n.Dir)))
+		copied := &node{Node: &fleet.Node{ID: n.ID, Dir: data, HTTPS: n.HTTPS}, store: n.store}
 		c.giveNewAddresses(copied)
 		copies.nodes = append(copies.nodes, copied)
 	}
@@ -63,11 +63,11 @@ func rehearse(c *cluster) {
 			c.launch(n, copies)
 		}
 		for _, n := range copies.nodes {
-			c.await("the copy of "+n.id+" to halt", func() error {
+			c.await("the copy of "+n.ID+" to halt", func() error {
 				if n.exited() {
-					c.fail("the copy of %s has exited: %s", n.id, c.lastWords(n))
+					c.fail("the copy of %s has exited: %s", n.ID, c.lastWords(n))
 				}
-				if !strings.Contains(n.output(), "this node is a copy of member "+n.id) {
+				if !strings.Contains(n.output(), "this node is a copy of member "+n.ID) {
 					return errors.New("it has not said so")
 				}
 				return nil

@@ -145,7 +145,7 @@ func restoreDamaged(c *cluster) {
 	}
 	path := c.newPath("damaged")
 	c.must(os.WriteFile(path, content, 0o600))
-	c.refuse("nothing was changed", "keyval restore %s", pick(c.rand, path, path, c.nodes[0].log))
+	c.refuse("nothing was changed", "keyval restore %s", pick(c.rand, path, path, c.nodes[0].Log()))
 }
 
 func restoreInterrupted(c *cluster) { c.restore(pick(c.rand, c, c.other()).anyBackup(), true) }
@@ -263,7 +263,7 @@ func (c *cluster) saveSnapshot(path string) error {
 		config, bearer := c.trust()
 		ctx, transport = metadata.AppendToOutgoingContext(ctx, "token", bearer), credentials.NewTLS(config)
 	}
-	conn, err := grpc.NewClient("passthrough:///"+c.nodes[0].http, grpc.WithTransportCredentials(transport))
+	conn, err := grpc.NewClient("passthrough:///"+c.nodes[0].HTTP, grpc.WithTransportCredentials(transport))
 	c.must(err)
 	defer conn.Close() //nolint:errcheck // it is only read
 	if _, err := etcdserverpb.NewKVClient(conn).Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(newestKey)}); err != nil {
