@@ -84,7 +84,7 @@ func (c costs) onNewNode(ctx context.Context, measure func(context.Context, *ser
 		return err
 	}
 	defer func() {
-		node.Kill()
+		node.KillAll()
 		err = errors.Join(err, os.RemoveAll(node.Dir))
 	}()
 	command := []string{c.Etcd}
@@ -94,7 +94,7 @@ func (c costs) onNewNode(ctx context.Context, measure func(context.Context, *ser
 	if err := node.Open(ctx, 1, command...); err != nil {
 		return err
 	}
-	client, err := dialBulk(c.peer, node.Addr(0))
+	client, err := dialBulk(c.peer, node.Nodes[0].HTTP)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (c costs) reportCPU(what string, d time.Duration) { c.report(what, us(d)/10
 
 // memory measures the node's peak memory while it stores small text files.
 func (c costs) memory(ctx context.Context, node *servers.Cluster, client bulkClient) error {
-	process := node.Running[0]
+	process := node.Nodes[0]
 	unmapped := servers.TrackUnmapped(process.Process)
 	errs := make([]error, textWriters)
 	var writing sync.WaitGroup
@@ -134,7 +134,7 @@ func (c costs) memory(ctx context.Context, node *servers.Cluster, client bulkCli
 func (c costs) transactions(ctx context.Context, node *servers.Cluster, client bulkClient) error {
 	text, noise := slices.Concat(c.texts...), rand.NewChaCha8([32]byte{})
 	for _, kind := range []string{"random", "text"} {
-		before := node.Running[0].CPU()
+		before := node.Nodes[0].CPU()
 		for i := range largeValues {
 			value := make([]byte, 1<<20)
 			if kind == "random" {
@@ -146,7 +146,7 @@ func (c costs) transactions(ctx context.Context, node *servers.Cluster, client b
 				return err
 			}
 		}
-		c.reportCPU("txn-"+kind, node.Running[0].CPU()-before)
+		c.reportCPU("txn-"+kind, node.Nodes[0].CPU()-before)
 	}
 	return nil
 }
@@ -161,18 +161,18 @@ func (c costs) bulk(ctx context.Context, node *servers.Cluster, client bulkClien
 		return err
 	}
 	for _, call := range []string{"watch", "list"} {
-		if err := c.run(ctx, node, call, 1, self, bulkCommand, c.peer, node.Addr(0), call); err != nil {
+		if err := c.run(ctx, node, call, 1, self, bulkCommand, c.peer, node.Nodes[0].HTTP, call); err != nil {
 			return err
 		}
 	}
 	program := map[string]string{"etcd": c.Etcdctl, "keyval": c.Keyval}[c.peer]
-	if err := c.run(ctx, node, "get", commandRuns, program, "get", "--endpoints", node.Addr(0), bulkKey(0)); err != nil || c.peer == "etcd" {
+	if err := c.run(ctx, node, "get", commandRuns, program, "get", "--endpoints", node.Nodes[0].HTTP, bulkKey(0)); err != nil || c.peer == "etcd" {
 		return err
 	}
 	if err := fillBulk(ctx, client); err != nil {
 		return err
 	}
-	return c.run(ctx, node, "history", 1, program, "history", "-endpoints", node.Addr(0), "-prefix", bulkPrefix)
+	return c.run(ctx, node, "history", 1, program, "history", "-endpoints", node.Nodes[0].HTTP, "-prefix", bulkPrefix)
 }
 
 func bulkKey(i int) string { return fmt.Sprintf("%s%014d", bulkPrefix, i) }
@@ -193,7 +193,7 @@ func fillBulk(ctx context.Context, client bulkClient) error {
 // run reports the mean CPU time of a program, and that of the node meanwhile.
 func (c costs) run(ctx context.Context, node *servers.Cluster, what string, runs time.Duration, program string, args ...string) error {
 	var used time.Duration
-	before := node.Running[0].CPU()
+	before := node.Nodes[0].CPU()
 	for range runs {
 		var stderr bytes.Buffer
 		cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // the user chose the program
@@ -203,6 +203,6 @@ func (c costs) run(ctx context.Context, node *servers.Cluster, what string, runs
 		used += cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 	}
 	c.reportCPU(what, used/runs)
-	c.reportCPU(what+"-node", (node.Running[0].CPU()-before)/runs)
+	c.reportCPU(what+"-node", (node.Nodes[0].CPU()-before)/runs)
 	return nil
 }

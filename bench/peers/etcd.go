@@ -28,22 +28,10 @@ func etcd(name, program string) Peer {
 
 type etcdCluster struct{ servers.Cluster }
 
-func (c *etcdCluster) CPU() (all time.Duration) {
-	for _, p := range c.Running {
-		all += p.CPU()
-	}
-	return all
-}
-
-func (c *etcdCluster) Close() error {
-	c.Kill()
-	return nil
-}
-
 func (c *etcdCluster) KillLeader(ctx context.Context) error {
 	i, err := c.Leader(ctx)
 	if err == nil {
-		c.Running[i].Kill()
+		c.Nodes[i].Kill()
 	}
 	return err
 }
@@ -55,9 +43,9 @@ func (c *etcdCluster) Connect(clients int, u Use) ([]load.Conn, error) {
 	}
 	// A client uses its endpoints round-robin, and a follower forwards what it cannot
 	// serve.
-	endpoints := c.Endpoints
+	endpoints := c.Endpoints()
 	if !u.Failover {
-		endpoints = []string{c.Endpoints[leader]}
+		endpoints = []string{c.Nodes[leader].Endpoint()}
 	}
 	shared, err := c.Dial(endpoints)
 	if err != nil {

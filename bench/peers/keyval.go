@@ -65,7 +65,7 @@ func byEtcdAPI(name, program string) Peer {
 		}
 		k := c.(*keyvalCluster)
 		clients := new(etcdCluster)
-		clients.Endpoints = k.Endpoints()
+		clients.Nodes = k.Nodes
 		return etcdAPICluster{k, clients}, nil
 	}}
 }

@@ -18,8 +18,8 @@ const viaTool = "benchmark-"
 type speaksEtcd interface{ EtcdEndpoints() []string }
 
 func (c *etcdCluster) EtcdEndpoints() (all []string) {
-	for i := range c.Endpoints {
-		all = append(all, c.Addr(i))
+	for _, n := range c.Nodes {
+		all = append(all, n.HTTP)
 	}
 	return all
 }

@@ -30,7 +30,7 @@ func (c *cluster) open(ctx context.Context, parent string, nodes int) (err error
 		return err
 	}
 	// With gRPC's default backoff, the client might still avoid the victim of one fault during the next.
-	c.client, err = c.Dial(c.Endpoints, servers.Reconnect(200*time.Millisecond), grpc.WithChainUnaryInterceptor(notePeer))
+	c.client, err = c.Dial(c.Endpoints(), servers.Reconnect(200*time.Millisecond), grpc.WithChainUnaryInterceptor(notePeer))
 	return err
 }
 
@@ -38,13 +38,13 @@ func (c *cluster) close() error {
 	if c.client != nil {
 		_ = c.client.Close() // its calls have ended
 	}
-	c.Kill()
+	c.KillAll()
 	return os.RemoveAll(c.Dir)
 }
 
 // restart starts a member that has exited, and waits until it has caught up.
 func (c *cluster) restart(ctx context.Context, i int) error {
-	if err := c.Restart(i); err != nil {
+	if err := c.Nodes[i].Start(); err != nil {
 		return err
 	}
 	return c.AwaitMember(ctx, i)

@@ -56,7 +56,7 @@ func (sc scenario) run(ctx context.Context, c *cluster, w *writer, faults int) (
 			return nil, err
 		}
 		if sc.kills {
-			outages[i].killed = c.Addr(leader)
+			outages[i].killed = c.Nodes[leader].HTTP
 		}
 		outages[i].from = time.Now()
 		if outages[i].until, err = sc.inject(ctx, c, w, leader); err != nil {
@@ -71,7 +71,7 @@ func settle(ctx context.Context) { tick.Sleep(ctx, settleTime+rand.N(100*time.Mi
 
 // crash kills the leader, and starts it again once writes succeed.
 func crash(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
-	c.Running[leader].Kill()
+	c.Nodes[leader].Kill()
 	if err := w.awaitSuccess(ctx); err != nil {
 		return until, err
 	}
@@ -81,7 +81,7 @@ func crash(ctx context.Context, c *cluster, w *writer, leader int) (until time.T
 
 // freeze pauses the leader's process. Its connections stay open, like those of a machine without power.
 func freeze(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
-	resume, err := pause(c.Running[leader].PID())
+	resume, err := pause(c.Nodes[leader].PID())
 	if err != nil {
 		return until, err
 	}
@@ -93,12 +93,12 @@ func freeze(ctx context.Context, c *cluster, w *writer, leader int) (until time.
 
 // rollingRestart shuts each member down gracefully and starts it again, beginning with the leader.
 func rollingRestart(ctx context.Context, c *cluster, w *writer, leader int) (until time.Time, err error) {
-	for step := range c.Endpoints {
+	for step := range c.Nodes {
 		if step > 0 {
 			settle(ctx)
 		}
-		i := (leader + step) % len(c.Endpoints)
-		c.Running[i].Stop(servers.Patience)
+		i := (leader + step) % len(c.Nodes)
+		c.Nodes[i].Stop(servers.Patience)
 		if err := c.restart(ctx, i); err != nil {
 			return until, err
 		}

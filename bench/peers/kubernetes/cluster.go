@@ -64,8 +64,8 @@ func (s store) with(ctx context.Context, f func(*cluster) error) (err error) {
 		for _, client := range c.clients {
 			_ = client.Close() // no request is pending
 		}
-		err = errors.Join(err, c.Exited())
-		c.Kill()
+		err = errors.Join(err, c.Failure())
+		c.KillAll()
 		for _, l := range c.links {
 			err = errors.Join(err, l.Close())
 		}
@@ -120,7 +120,7 @@ func (c *cluster) link(target string) (string, error) {
 // with the cluster.
 func (c *cluster) connect(endpoints ...string) (*clientv3.Client, error) {
 	if len(endpoints) == 0 {
-		endpoints = c.Endpoints
+		endpoints = c.Endpoints()
 	}
 	client, err := c.Dial(endpoints)
 	if err == nil {
@@ -131,7 +131,7 @@ func (c *cluster) connect(endpoints ...string) (*clientv3.Client, error) {
 
 // cpu returns the CPU time that all members have used.
 func (c *cluster) cpu() (all time.Duration) {
-	for _, p := range c.Running {
+	for _, p := range c.Nodes {
 		all += cpuTime(p.Process)
 	}
 	return all
@@ -145,7 +145,7 @@ func (c *cluster) cpuRate() func() float64 {
 
 // peakMB returns the peak memory of the largest member.
 func (c *cluster) peakMB() (most float64) {
-	for _, p := range c.Running {
+	for _, p := range c.Nodes {
 		most = max(most, float64(p.Memory())/1e6)
 	}
 	return most

@@ -47,8 +47,8 @@ func (b *controlPlaneBenchmark) measure(ctx context.Context, s store) (all []res
 		return nil, fmt.Errorf("-pods is too large: a node runs at most %d", podsOfNode)
 	}
 	err = s.with(ctx, func(c *cluster) error {
-		p := &controlPlane{Processes: servers.Processes{Dir: c.Dir}, token: rand.Text()}
-		defer p.Kill()
+		p := &controlPlane{Programs: servers.Programs{Dir: c.Dir}, token: rand.Text()}
+		defer p.KillAll()
 		if err := p.startAPIServer(ctx, b.bin, c); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ func (b *controlPlaneBenchmark) measure(ctx context.Context, s store) (all []res
 		}
 		idle, err := b.measureIdle(ctx, c, p)
 		all = []result{busy, idle}
-		return errors.Join(err, p.Exited())
+		return errors.Join(err, p.Failure())
 	})
 	return all, err
 }
@@ -122,7 +122,7 @@ func (b *controlPlaneBenchmark) measureIdle(ctx context.Context, c *cluster, p *
 
 // A controlPlane is the running programs of Kubernetes, and a client of its API server.
 type controlPlane struct {
-	servers.Processes
+	servers.Programs
 	url, token string
 	client     *http.Client
 }
@@ -144,7 +144,7 @@ func (p *controlPlane) startAPIServer(ctx context.Context, bin string, c *cluste
 	}
 	host, port, _ := strings.Cut(addrs[0], ":")
 	args := []string{
-		"--etcd-servers=" + strings.Join(c.Endpoints, ","),
+		"--etcd-servers=" + strings.Join(c.Endpoints(), ","),
 		"--bind-address=" + host, "--advertise-address=" + host, "--secure-port=" + port, "--endpoint-reconciler-type=none",
 		"--tls-cert-file=" + p.Path(serverCert), "--tls-private-key-file=" + p.Path(serverKey),
 		"--token-auth-file=" + p.Path("tokens.csv"), "--authorization-mode=Node,RBAC",
@@ -154,7 +154,7 @@ func (p *controlPlane) startAPIServer(ctx context.Context, bin string, c *cluste
 	if c.TLS != nil {
 		args = append(args, "--etcd-cafile="+p.Path(caCert), "--etcd-certfile="+p.Path(clientCert), "--etcd-keyfile="+p.Path(clientKey))
 	}
-	if err := p.Start("kube-apiserver", filepath.Join(bin, "kube-apiserver"), args...); err != nil {
+	if err := p.Add("kube-apiserver", filepath.Join(bin, "kube-apiserver"), args...); err != nil {
 		return err
 	}
 	return p.awaitPath(ctx, "/readyz")
@@ -183,11 +183,11 @@ func (p *controlPlane) startControllers(ctx context.Context, b *controlPlaneBenc
 		kwok = append(kwok, "--config="+file)
 	}
 	if err := errors.Join(
-		p.Start("kube-controller-manager", filepath.Join(b.bin, "kube-controller-manager"), config, "--secure-port=0",
+		p.Add("kube-controller-manager", filepath.Join(b.bin, "kube-controller-manager"), config, "--secure-port=0",
 			"--service-account-private-key-file="+p.Path(serverKey), "--root-ca-file="+p.Path(caCert),
 			"--flex-volume-plugin-dir="+p.Path("plugins")),
-		p.Start("kube-scheduler", filepath.Join(b.bin, "kube-scheduler"), config, "--secure-port=0"),
-		p.Start("kwok", b.kwok, kwok...),
+		p.Add("kube-scheduler", filepath.Join(b.bin, "kube-scheduler"), config, "--secure-port=0"),
+		p.Add("kwok", b.kwok, kwok...),
 	); err != nil {
 		return err
 	}

@@ -79,8 +79,8 @@ func (c *cluster) roles(ctx context.Context) (client *clientv3.Client, leader, f
 	if leader, err = c.Leader(ctx); err != nil {
 		return nil, 0, 0, err
 	}
-	client, err = c.connect(c.Endpoints[leader])
-	return client, leader, (leader + 1) % len(c.Endpoints), err
+	client, err = c.connect(c.Nodes[leader].Endpoint())
+	return client, leader, (leader + 1) % len(c.Nodes), err
 }
 
 // delaySyncs makes each sync of the given members take longer, for the time that it lasts.
@@ -89,7 +89,7 @@ func (c *cluster) delaySyncs(ctx context.Context, delay, lasts time.Duration, me
 	defer cancel()
 	args := []string{"-f", "-qq", "-o", os.DevNull, "-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%dus", delay.Microseconds())}
 	for _, i := range members {
-		args = append(args, "-p", strconv.Itoa(c.Running[i].PID()))
+		args = append(args, "-p", strconv.Itoa(c.Nodes[i].PID()))
 	}
 	if out, err := exec.CommandContext(ctx, "strace", args...).CombinedOutput(); ctx.Err() == nil { //nolint:gosec // the arguments are numbers
 		return fmt.Errorf("strace has ended early: %w", errors.Join(err, errors.New(string(out))))
@@ -118,7 +118,7 @@ func slowLeaderDisk(delay time.Duration) func(context.Context, store) ([]figure,
 			if err != nil {
 				return err
 			}
-			client, err := c.connect(c.Endpoints[follower])
+			client, err := c.connect(c.Nodes[follower].Endpoint())
 			if err != nil {
 				return err
 			}
@@ -216,7 +216,7 @@ func slowApply(ctx context.Context, s store) (figures []figure, err error) {
 			return err
 		}
 		if !s.isEtcd() {
-			if err := s.run(ctx, "settings", "-endpoints", c.Endpoints[leader], "history_bytes=1073741824"); err != nil {
+			if err := s.run(ctx, "settings", "-endpoints", c.Nodes[leader].Endpoint(), "history_bytes=1073741824"); err != nil {
 				return err
 			}
 		}
@@ -236,7 +236,7 @@ func slowApply(ctx context.Context, s store) (figures []figure, err error) {
 				})
 			}
 		} else if err == nil {
-			err = s.run(ctx, "revert", "-endpoints", c.Endpoints[leader], "-timeout=2m", "-prefix", "k/", "-to", fmt.Sprint("r", before.Header.Revision))
+			err = s.run(ctx, "revert", "-endpoints", c.Nodes[leader].Endpoint(), "-timeout=2m", "-prefix", "k/", "-to", fmt.Sprint("r", before.Header.Revision))
 		}
 		if err != nil || !tick.Sleep(ctx, 5*time.Second) {
 			return err

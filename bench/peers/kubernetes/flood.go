@@ -46,8 +46,8 @@ func (f floodCase) measure(ctx context.Context, s store) (figures []figure, err 
 			target = leader
 		}
 		// Kubernetes' API server has a connection for each resource.
-		flooder, floodErr := c.connect(c.Endpoints[target])
-		other, otherErr := c.connect(c.Endpoints[target])
+		flooder, floodErr := c.connect(c.Nodes[target].Endpoint())
+		other, otherErr := c.connect(c.Nodes[target].Endpoint())
 		if err := errors.Join(floodErr, otherErr); err != nil {
 			return err
 		}

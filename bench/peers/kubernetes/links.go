@@ -14,7 +14,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
+	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
@@ -63,11 +63,11 @@ func revisionOf(ctx context.Context, member *clientv3.Client) (int64, error) {
 // returns.
 func (c *cluster) rejoin(ctx context.Context, i int, goal func() int64) (time.Duration, error) {
 	began := time.Now()
-	if err := c.Restart(i); err != nil {
+	if err := c.Nodes[i].Start(); err != nil {
 		return 0, err
 	}
 	err := c.Await(ctx, "the member to catch up", 50*time.Millisecond, func(ctx context.Context) error {
-		member, err := c.Dial(c.Endpoints[i : i+1]) // a new one, since gRPC backs off after a refused connection
+		member, err := c.Dial(c.Endpoints()[i : i+1]) // a new one, since gRPC backs off after a refused connection
 		if err != nil {
 			return err
 		}
@@ -90,7 +90,7 @@ func catchUp(mebibytes int, mbit int64) func(context.Context, store) ([]figure, 
 			if err != nil {
 				return err
 			}
-			c.Running[follower].Kill()
+			c.Nodes[follower].Kill()
 			if err := putRandom(ctx, client, mebibytes, 1<<20); err != nil {
 				return err
 			}
@@ -119,7 +119,7 @@ func snapshotDuringWrites(ctx context.Context, s store) (figures []figure, err e
 		if err != nil {
 			return err
 		}
-		c.Running[follower].Kill()
+		c.Nodes[follower].Kill()
 		if err := putRandom(ctx, client, values, size); err != nil {
 			return err
 		}
@@ -231,28 +231,23 @@ func farNonvoter(ctx context.Context, s store) (figures []figure, err error) {
 
 // addNonvoter starts a non-voter behind a link, and returns its client.
 func (c *cluster) addNonvoter(ctx context.Context, s store, leader *clientv3.Client) (*clientv3.Client, error) {
-	const name = "far"
-	addrs, err := fleet.FreeAddrs(2)
+	n, err := c.NewMember("far")
 	if err != nil {
 		return nil, err
 	}
-	client, peer := addrs[0], addrs[1]
-	advertised, err := c.link(peer)
-	if err != nil {
-		return nil, err
-	}
-	args := []string{"-id", name, "-haddr", client, "-raddr", peer, "-raddr-adv", advertised, "-join", c.Endpoints[0], "-nonvoter", c.Path(name)}
+	n.Etcd = s.isEtcd()
+	flags := []string{"-join", c.Nodes[0].Endpoint(), "-nonvoter"}
 	if s.isEtcd() {
-		if _, err := leader.MemberAddAsLearner(ctx, []string{"http://" + advertised}); err != nil {
+		if _, err := leader.MemberAddAsLearner(ctx, []string{n.URL(n.AdvertisedRaft)}); err != nil {
 			return nil, err
 		}
-		args = append(c.MemberFlags(name, client, peer, advertised), "--initial-cluster-state=existing",
-			fmt.Sprintf("--initial-cluster=member0=http://%s,%s=http://%s", c.links[0].Addr(), name, advertised))
+		flags = append(c.BootstrapFlags(), servers.Quiet, "--initial-cluster-state=existing")
 	}
-	if err := c.Start(name, s.command[0], args...); err != nil {
+	n.Command = append([]string{s.command[0]}, n.Args(flags...)...)
+	if err := n.Start(); err != nil {
 		return nil, err
 	}
-	return c.connect(client)
+	return c.connect(n.HTTP)
 }
 
 // lateLink counts the outdated values that a follower returns despite max_stale, which etcd lacks.
@@ -274,7 +269,7 @@ func lateLink(ctx context.Context, s store) (figures []figure, err error) {
 			}
 			for written := time.Now(); time.Since(written) < 3*time.Second && tick.Sleep(ctx, 50*time.Millisecond); {
 				late := time.Since(written) > time.Second/2
-				got, served := getStale(ctx, c.Endpoints[follower]+"/key/key?max_stale=500ms")
+				got, served := getStale(ctx, c.Nodes[follower].Endpoint()+"/key/key?max_stale=500ms")
 				if round == 0 && late && !served {
 					return fmt.Errorf("a follower with a fast link refuses a read: %s", got)
 				}

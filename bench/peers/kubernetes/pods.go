@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"strings"
 	"sync"
 	"time"
 
@@ -63,7 +62,7 @@ func (b *podsBenchmark) measureWrites(ctx context.Context, c *cluster) ([]figure
 	if err != nil {
 		return nil, err
 	}
-	unmapped := servers.TrackUnmapped(c.Running[0].Process)
+	unmapped := servers.TrackUnmapped(c.Nodes[0].Process)
 	defer unmapped()
 	var watching sync.WaitGroup
 	defer watching.Wait()
@@ -160,20 +159,20 @@ func cpuUntilIdle(ctx context.Context, c *cluster, r *resource, write func() err
 // measureRestart kills the member, and measures the time from its start until a linearizable read
 // counts all pods.
 func (b *podsBenchmark) measureRestart(ctx context.Context, c *cluster) (figure, error) {
-	c.Kill()
+	c.KillAll()
 	start := time.Now()
-	if err := c.Restart(0); err != nil {
+	if err := c.Nodes[0].Start(); err != nil {
 		return figure{}, err
 	}
 	var count int64
 	err := c.Await(ctx, "the restart", 10*time.Millisecond, func(ctx context.Context) error {
-		_, addr, _ := strings.Cut(c.Endpoints[0], "://")
+		addr := c.Nodes[0].HTTP
 		conn, err := net.DialTimeout("tcp", addr, requestTimeout) // gRPC would back off for a second
 		if err != nil {
 			return err
 		}
 		_ = conn.Close()
-		client, err := c.Dial(c.Endpoints)
+		client, err := c.Dial(c.Endpoints())
 		if err != nil {
 			return err
 		}

@@ -29,8 +29,8 @@ func (p samplePod) named(name string) string {
 func encodePods(ctx context.Context, s store, bin string) (all []samplePod, err error) {
 	const namespace = "/api/v1/namespaces/default"
 	err = s.with(ctx, func(c *cluster) error {
-		p := &controlPlane{Processes: servers.Processes{Dir: c.Dir}, token: rand.Text()}
-		defer p.Kill()
+		p := &controlPlane{Programs: servers.Programs{Dir: c.Dir}, token: rand.Text()}
+		defer p.KillAll()
 		if err := p.startAPIServer(ctx, bin, c); err != nil {
 			return err
 		}
