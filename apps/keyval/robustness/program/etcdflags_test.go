@@ -4,9 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
@@ -20,12 +20,12 @@ func etcdCluster(t *testing.T, store, scheme string, flags ...string) *cluster {
 	t.Helper()
 	c := newCluster(t, store)
 	c.line = func(n *node) []string {
-		members := make([]string, len(c.nodes))
-		for i, m := range c.nodes {
-			members[i] = m.id + "=" + scheme + "://" + m.raddr
+		var all fleet.Cluster
+		for _, m := range c.nodes {
+			all.Nodes = append(all.Nodes, &fleet.Node{ID: m.id, Raft: m.raddr, Etcd: true, HTTPS: scheme == "https"})
 		}
-		own := harness.EtcdFlags(n.id, n.dir, scheme+"://"+n.haddr, scheme+"://"+n.raddr)
-		args := slices.Concat(own, []string{"--log-format=console", "-initial-cluster", strings.Join(members, ",")}, flags, n.flags)
+		own := &fleet.Node{ID: n.id, Dir: n.dir, HTTP: n.haddr, Raft: n.raddr, Etcd: true, HTTPS: scheme == "https"}
+		args := slices.Concat(own.Args(harness.EtcdTimeout, "--log-format=console"), all.BootstrapFlags(), flags, n.flags)
 		if n.program == "" {
 			args = append([]string{"-log-store=" + store, "etcd"}, args...)
 		}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
@@ -40,9 +41,10 @@ type cluster struct {
 }
 
 type member struct {
-	harness.Member          // its process is nil while it is down
-	initial        []string // the flags for its first start
-	learner        bool     // it answers few requests
+	*harness.Member                  // its process is nil while it is down
+	last            *harness.Process // the process, with its output
+	initial         []string         // the flags for its first start
+	learner         bool             // it answers few requests
 }
 
 func (c *cluster) must(err error) {
@@ -59,26 +61,30 @@ func (c *cluster) name(kind string) string {
 
 func (c *cluster) newMember(peer string) *member {
 	name := c.name("m")
-	m := &member{Member: harness.Member{Name: name, Dir: filepath.Join(c.root, name), Client: harness.Addr(c.t), Peer: peer}}
-	m.Dial(c.t)
-	return m
+	n := &fleet.Node{ID: name, Dir: filepath.Join(c.root, name), HTTP: harness.Addr(c.t), Raft: peer}
+	return &member{Member: harness.NewMember(c.t, n, nil)}
 }
 
-func (m *member) peerURL() string { return "http://" + m.Peer }
+func (m *member) peerURL() string { return "http://" + m.Raft }
 
-func asCluster(members []*member) (all harness.EtcdCluster) {
+// bootstrapFlags returns the flags that list the members.
+func bootstrapFlags(members []*member) []string {
+	var all fleet.Cluster
 	for _, m := range members {
-		all = append(all, &m.Member)
+		all.Nodes = append(all.Nodes, m.Node)
 	}
-	return all
+	return all.BootstrapFlags()
 }
 
-func (c *cluster) flagsOf(m *member) []string { return slices.Concat(m.Flags(), m.initial, c.flags) }
+func (c *cluster) flagsOf(m *member) []string {
+	return slices.Concat(m.Args(harness.EtcdTimeout), m.initial, c.flags)
+}
 
 // run starts a program for a member, with its output in a file named after the role. It may exit, as
 // keyval does when it refuses, and etcd when it is removed.
 func (c *cluster) run(m *member, role, program string, args ...string) {
-	m.Process = harness.Start(c.t, m.Dir+"."+role+".log", program, args...)
+	m.last = harness.Start(c.t, m.Dir+"."+role+".log", program, args...)
+	m.Process = m.last.Process
 	m.MayExit()
 }
 
@@ -163,10 +169,10 @@ func (c *cluster) attempt(call func(context.Context, *grpc.ClientConn) error) {
 func (c *cluster) await(m *member, what string, call func(context.Context) error) {
 	c.t.Helper()
 	limit := time.Second
-	harness.Await(c.t, fmt.Sprintf("%q at %s", what, m.Name), func() error {
+	harness.Await(c.t, fmt.Sprintf("%q at %s", what, m.ID), func() error {
 		err := c.try(m, limit, call)
 		if limit = min(limit+limit/4, 30*time.Second); err != nil {
-			return cmp.Or(m.Ended(), err)
+			return cmp.Or(m.last.Ended(), err)
 		}
 		return nil
 	})

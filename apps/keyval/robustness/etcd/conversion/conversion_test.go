@@ -171,7 +171,7 @@ func (c *cluster) move(keyval string) bool {
 	})
 	for _, m := range c.running() {
 		if d := diff(c.read(m, want), want); d != "" {
-			c.t.Fatalf("%s differs from etcd:\n%s", m.Name, d)
+			c.t.Fatalf("%s differs from etcd:\n%s", m.ID, d)
 		}
 	}
 	c.await(first, "it takes a write", func(ctx context.Context) error {
@@ -204,7 +204,7 @@ func (c *cluster) readCopy(report string) *state {
 			c.t.Fatalf("cp: %v\n%s", err, out)
 		}
 		args := append(c.flagsOf(m), "--data-dir", dir)
-		if regexp.MustCompile(`(?m)^` + m.Name + ` .* newest$`).MatchString(report) {
+		if regexp.MustCompile(`(?m)^` + m.ID + ` .* newest$`).MatchString(report) {
 			newest = m
 		} else {
 			args = append(args, "--election-timeout=50000", "--initial-election-tick-advance=false")
@@ -244,8 +244,8 @@ func (c *cluster) wantRefusal(keyval, report string) {
 // awaitRefusal waits until each member has exited or waits, and one has given a reason. It stops them.
 func (c *cluster) awaitRefusal(reason string, members ...*member) {
 	c.t.Helper()
-	undecided := func(m *member) bool { return m.Running() && m.Says("there is no cluster yet") != nil }
-	says := func(m *member) bool { return m.Says(reason) == nil }
+	undecided := func(m *member) bool { return m.Running() && m.last.Says("there is no cluster yet") != nil }
+	says := func(m *member) bool { return m.last.Says(reason) == nil }
 	harness.Await(c.t, "a refusal", func() error {
 		if slices.ContainsFunc(members, undecided) || !slices.ContainsFunc(members, says) {
 			return fmt.Errorf("keyval does not refuse with %q", reason)

@@ -58,7 +58,7 @@ func (c *cluster) found() {
 		c.members = append(c.members, c.newMember(harness.Addr(c.t)))
 	}
 	for _, m := range c.members {
-		m.initial = []string{"--initial-cluster", asCluster(c.members).Initial()}
+		m.initial = bootstrapFlags(c.members)
 	}
 	c.start(c.members...)
 }
@@ -359,10 +359,10 @@ func (c *cluster) addLearner() *member {
 		}
 		return done, err
 	})
-	m.initial = []string{"--initial-cluster-state=existing", "--initial-cluster", asCluster(append(slices.Clone(c.members), m)).Initial()}
+	m.initial = append(bootstrapFlags(append(slices.Clone(c.members), m)), "--initial-cluster-state=existing")
 	c.run(m, "etcd", c.release.server, c.flagsOf(m)...)
 	c.changeMembers("the learner has started", func(_ context.Context, _ pb.ClusterClient, all []*pb.Member) (bool, error) {
-		return slices.ContainsFunc(all, func(listed *pb.Member) bool { return listed.GetName() == m.Name }), nil
+		return slices.ContainsFunc(all, func(listed *pb.Member) bool { return listed.GetName() == m.ID }), nil
 	})
 	c.members, m.learner = append(c.members, m), true
 	return m
@@ -375,11 +375,14 @@ func (c *cluster) replaceMember() {
 		if !listed.GetIsLearner() {
 			return true, nil
 		}
-		leader, err := asCluster(c.running()).Leader(ctx) // with authentication, etcd 3.4 cannot forward this request
-		if err == nil {
-			_, err = pb.NewClusterClient(leader.Conn).MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+		// With authentication, etcd 3.4 cannot forward this request. Fleet cannot log in, so it cannot find the leader.
+		for _, voter := range c.running() {
+			if s, err := pb.NewMaintenanceClient(voter.Conn).Status(ctx, &pb.StatusRequest{}); err == nil && s.GetLeader() == s.GetHeader().GetMemberId() {
+				_, err = pb.NewClusterClient(voter.Conn).MemberPromote(ctx, &pb.MemberPromoteRequest{ID: listed.GetID()})
+				return false, err
+			}
 		}
-		return false, err
+		return false, errors.New("no member is the leader")
 	})
 	c.members, m.learner = slices.DeleteFunc(c.members, func(m *member) bool { return m == old }), false
 	c.awaitServing(m)
@@ -390,11 +393,11 @@ func (c *cluster) replaceMember() {
 // moveMember gives a member another peer URL.
 func (c *cluster) moveMember() {
 	m := pick(c.rand, c.members...)
-	before := *m
+	before := m.peerURL()
 	m.stop(true)
-	m.Peer = harness.Addr(c.t)
+	m.Raft = harness.Addr(c.t)
 	c.changeMembers("a member has moved", func(ctx context.Context, api pb.ClusterClient, all []*pb.Member) (done bool, err error) {
-		i := slices.IndexFunc(all, before.is)
+		i := slices.IndexFunc(all, func(listed *pb.Member) bool { return slices.Contains(listed.GetPeerURLs(), before) })
 		if i >= 0 {
 			_, err = api.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: all[i].GetID(), PeerURLs: m.urls()})
 		}
@@ -439,8 +442,8 @@ func (c *cluster) restore() {
 		}
 	}
 	for _, m := range c.members {
-		m.initial = []string{"--initial-cluster", asCluster(c.members).Initial()}
-		own := []string{"--name", m.Name, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.peerURL()}
+		m.initial = bootstrapFlags(c.members)
+		own := []string{"--name", m.ID, "--data-dir", m.Dir, "--initial-advertise-peer-urls", m.peerURL()}
 		if out, err := exec.CommandContext(c.t.Context(), c.release.restorer, slices.Concat(args, own, m.initial)...).CombinedOutput(); err != nil {
 			c.t.Fatalf("restore: %v\n%s", err, out)
 		}

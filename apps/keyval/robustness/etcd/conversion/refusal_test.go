@@ -47,16 +47,16 @@ func TestForceOnOlderMember(t *testing.T) {
 	older, newer, lost := c.members[0], c.members[1], c.members[2]
 	older.stop(true)
 	c.mustPut(newer, "acknowledged")
-	c.wantProblem(keyval, newer, "member "+older.Name+" does not answer")
+	c.wantProblem(keyval, newer, "member "+older.ID+" does not answer")
 	c.wantProblem(keyval, older, "etcd still runs at")
 	newer.stop(true)
 	lost.stop(true)
 
 	const force = "--force-new-cluster"
-	before, want := c.files(), "member "+newer.Name+" has newer data"
+	before, want := c.files(), "member "+newer.ID+" has newer data"
 	c.wantProblem(keyval, older, want, force, "--other-data-dirs", newer.Dir)
 	c.runKeyval(keyval, newer)
-	c.await(newer, "it waits", func(context.Context) error { return newer.Says("there is no cluster yet") })
+	c.await(newer, "it waits", func(context.Context) error { return newer.last.Says("there is no cluster yet") })
 	c.runKeyval(keyval, older, force)
 	c.awaitRefusal(want, older, newer)
 	c.wantFiles(before, "the refusal")
@@ -66,9 +66,9 @@ func TestForceOnOlderMember(t *testing.T) {
 		t.Errorf("got %q, want the acknowledged key", s.lines)
 	}
 	c.runKeyval(keyval, older, force)
-	c.awaitRefusal(newer.Name+" already leads", older)
+	c.awaitRefusal(newer.ID+" already leads", older)
 
-	if out, err := exec.CommandContext(t.Context(), keyval, "rejoin", "-yes", "-join", newer.Client, older.Dir).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), keyval, "rejoin", "-yes", "-join", newer.HTTP, older.Dir).CombinedOutput(); err != nil {
 		t.Fatalf("rejoin: %v\n%s", err, out)
 	}
 	c.runKeyval(keyval, older)
@@ -90,7 +90,7 @@ func TestForceBesideConvertedMember(t *testing.T) {
 	}
 	c.startKeyval(keyval)
 	for _, m := range c.members {
-		c.await(m, "it votes", func(context.Context) error { return m.Says("ready to serve") })
+		c.await(m, "it votes", func(context.Context) error { return m.last.Says("ready to serve") })
 	}
 	late.stop(true)
 	c.mustPut(converted, "acknowledged")
@@ -102,7 +102,7 @@ func TestForceBesideConvertedMember(t *testing.T) {
 		return nil
 	})
 	c.runKeyval(keyval, late, "--force-new-cluster", "--data-dir", late.Dir+".copy")
-	c.awaitRefusal(converted.Name+" has already been converted", late)
+	c.awaitRefusal(converted.ID+" has already been converted", late)
 }
 
 // etcd runs with an outdated peer URL in its flags, at which the converted member would be unreachable.
@@ -127,7 +127,7 @@ func TestFlagsOfAnotherMember(t *testing.T) {
 	c.killAll()
 	before := c.files()
 	c.wantProblem(keyval, m, want, outdated)
-	c.wantProblem(keyval, m, "correct --name", "--name", other.Name)
+	c.wantProblem(keyval, m, "correct --name", "--name", other.ID)
 	c.runKeyval(keyval, m, outdated)
 	c.awaitRefusal(want, m)
 	c.wantFiles(before, "the refusal")

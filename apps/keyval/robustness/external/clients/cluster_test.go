@@ -83,13 +83,3 @@ func (c *cluster) put(t *testing.T, key, value string, options ...clientv3.OpOpt
 		return err
 	})
 }
-
-// leader returns the current leader.
-func (c *cluster) leader(t *testing.T) (leader *harness.Member) {
-	t.Helper()
-	await(t, "a leader", func(ctx context.Context) (err error) {
-		leader, err = c.nodes.Leader(ctx)
-		return err
-	})
-	return leader
-}

@@ -32,7 +32,7 @@ func (m member) post(t *testing.T, path string, body object) (int, object) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := http.Post("http://"+m.Client+"/v3"+path, "application/json", bytes.NewReader(text))
+	r, err := http.Post("http://"+m.HTTP+"/v3"+path, "application/json", bytes.NewReader(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestPatroni(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3)
 	n := member{c.nodes[0]}
-	r, err := http.Get("http://" + n.Client + "/version")
+	r, err := http.Get("http://" + n.HTTP + "/version")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,14 +131,14 @@ func TestAPISIX(t *testing.T) {
 	if err != nil || all["kvs"] != nil {
 		t.Fatal(all, err)
 	}
-	conn, err := net.Dial("tcp", n.Client)
+	conn, err := net.Dial("tcp", n.HTTP)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(patience))
 	body := fmt.Sprintf(`{"create_request":{"key":%q,"range_end":%q,"start_revision":%d,"prev_kv":true}}`, routes, end, revision+1)
-	if _, err := fmt.Fprintf(conn, "POST /v3/watch HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", n.Client, len(body), body); err != nil {
+	if _, err := fmt.Fprintf(conn, "POST /v3/watch HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", n.HTTP, len(body), body); err != nil {
 		t.Fatal(err)
 	}
 	from := bufio.NewReader(conn)

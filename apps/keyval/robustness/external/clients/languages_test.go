@@ -31,7 +31,7 @@ func TestPython(t *testing.T) {
 	const python = "/usr/bin/python3"
 	harness.NeedCommand(t, "Debian's python3-etcd3", python, "-c", "import etcd3")
 	c := start(t, 3)
-	host, port, _ := strings.Cut(c.nodes[0].Client, ":")
+	host, port, _ := strings.Cut(c.nodes[0].HTTP, ":")
 	do(t, "python", python, "session.py", host, port)
 }
 

@@ -72,7 +72,7 @@ func goOnWhileLeadersAreKilled(t *testing.T, c *cluster) {
 	}
 	for range 2 {
 		goOn()
-		leader := c.leader(t)
+		leader := c.nodes.Leader(t)
 		leader.Kill()
 		goOn()
 		leader.Start(t)

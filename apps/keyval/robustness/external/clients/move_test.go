@@ -79,7 +79,7 @@ func TestMigrationFromEtcd(t *testing.T) {
 	}
 
 	c := start(t, 3)
-	from := "-from-etcd=http://" + etcd.nodes[0].Client
+	from := "-from-etcd=http://" + etcd.nodes[0].HTTP
 	said := c.keyval(t, "import", from)
 	if !strings.Contains(said, "imported 1001 keys and 1 lease") || !strings.Contains(said, "equal") {
 		t.Errorf("the import says %s", said)
@@ -91,7 +91,7 @@ func TestMigrationFromEtcd(t *testing.T) {
 		t.Errorf("what is new is said to be %s", said)
 	}
 	// The import continues when its cluster loses the leader.
-	leader := c.leader(t)
+	leader := c.nodes.Leader(t)
 	killed := make(chan struct{})
 	go func() {
 		leader.Kill()
@@ -144,7 +144,7 @@ func TestMergeFromEtcd(t *testing.T) {
 	etcd.put(t, "unleased", "same")
 	c.put(t, "unleased", "same", clientv3.WithLease(lease.ID)) // losing the lease is a change
 
-	from := "-from-etcd=http://" + etcd.nodes[0].Client
+	from := "-from-etcd=http://" + etcd.nodes[0].HTTP
 	const want = "would add 1 key, change 2 and keep 2;"
 	if got := c.keyval(t, "import", "-merge", "-dry-run", from); !strings.Contains(got, want) {
 		t.Errorf("dry run printed %q, want %q", got, want)
@@ -165,7 +165,7 @@ func TestMigrationOverQuota(t *testing.T) {
 	c.keyval(t, "settings", "quota_bytes=350000")
 	c.keyval(t, "quota", "set", "-keys", "200", "key/", "1MiB")
 
-	from := "-from-etcd=http://" + etcd.nodes[0].Client
+	from := "-from-etcd=http://" + etcd.nodes[0].HTTP
 	got, err := c.tryKeyval(t, "import", "-merge", from)
 	stored, _ := c.contents(t)
 	want := fmt.Sprintf("; %d keys stored so far", len(stored))
@@ -205,7 +205,7 @@ func TestMigrationFromSecuredEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := start(t, 1)
-	c.keyval(t, "import", "-from-etcd=https://"+m.Client,
+	c.keyval(t, "import", "-from-etcd=https://"+m.HTTP,
 		"-from-ca", files.CA, "-from-cert", files.Cert, "-from-key", files.Key,
 		"-from-user", "root", "-from-password-file", password)
 	c.checkValues(t, "key=value")

@@ -51,7 +51,7 @@ func TestPatroniFailover(t *testing.T) {
 	const startTime = "SELECT pg_postmaster_start_time()"
 	lock, started := c.leaderLock(t), primary.query(t, startTime)
 	for range kills {
-		leader := c.leader(t)
+		leader := c.nodes.Leader(t)
 		leader.Kill()
 		c.awaitRenewals(t, lock, renewals)
 		// A demotion restarts the server, so this also shows one that is already over.

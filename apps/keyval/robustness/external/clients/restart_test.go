@@ -50,7 +50,7 @@ func restartAlone(t *testing.T) (client *clientv3.Client, startOthers func()) {
 	c := configure(t, 3, nil, []string{keyval()}, "--election-timeout=2000")
 	c.start(t)
 	c.put(t, "key", "value")
-	node := c.leader(t) // it has applied the write
+	node := c.nodes.Leader(t) // it has applied the write
 	for _, m := range c.nodes {
 		m.Kill()
 	}

@@ -126,7 +126,7 @@ func (c *cluster) run(t *testing.T, all []*step) []string {
 	sh.Env = harness.Env("PATH="+patient()+":"+os.Getenv("PATH"), "LC_ALL=C",
 		"ETCDCTL_CACERT="+c.nodes[0].Certs.CA, "ETCDCTL_ENDPOINTS=https://"+strings.Join(c.nodes.Endpoints(), ",https://"))
 	for i, m := range c.nodes {
-		sh.Env = append(sh.Env, fmt.Sprintf("NODE%d=%s", i+1, m.Client), fmt.Sprintf("PEER%d=%s", i+1, m.Peer))
+		sh.Env = append(sh.Env, fmt.Sprintf("NODE%d=%s", i+1, m.HTTP), fmt.Sprintf("PEER%d=%s", i+1, m.Raft))
 	}
 	sh.WaitDelay = time.Second
 	out, err := sh.CombinedOutput()
@@ -181,8 +181,8 @@ var varying = []struct {
 // comparable returns text without the parts that differ between runs.
 func (c *cluster) comparable(text string) string {
 	for i, m := range c.nodes {
-		text = strings.ReplaceAll(text, m.Client, fmt.Sprintf("NODE%d", i+1))
-		text = strings.ReplaceAll(text, m.Peer, fmt.Sprintf("PEER%d", i+1))
+		text = strings.ReplaceAll(text, m.HTTP, fmt.Sprintf("NODE%d", i+1))
+		text = strings.ReplaceAll(text, m.Raft, fmt.Sprintf("PEER%d", i+1))
 	}
 	for _, v := range varying {
 		text = v.pattern.ReplaceAllString(text, v.instead)

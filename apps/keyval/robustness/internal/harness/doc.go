@@ -7,5 +7,6 @@
 //   - A test that lacks a program or a privilege is skipped, but fails in .ci/run: see [Need].
 //   - CI runs one short test with each third-party program. The others call [SkipInCI].
 //   - A failed test logs the ends of its nodes' logs, and keeps them: see [Dir].
-//   - A cluster is started with keyval's flags by [StartCluster], or with etcd's by [NewEtcdCluster].
+//   - Nodes and clusters are those of package fleet. [StartCluster] starts one with keyval's flags, and
+//     [NewEtcdCluster] configures one with etcd's.
 package harness

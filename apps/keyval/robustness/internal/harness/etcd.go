@@ -1,24 +1,20 @@
 package harness
 
 import (
-	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/version"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // Certificates are a cluster's files: a CA, and one certificate that all members share.
@@ -43,41 +39,26 @@ func NewCertificates(t testing.TB) *Certificates {
 	return c
 }
 
-// A Member is a node that takes etcd's flags, which both etcd and keyval accept.
+// A Member is a node that takes etcd's flags, which both etcd and keyval accept, and a connection to it.
 type Member struct {
-	Name, Dir    string
-	Client, Peer string        // HOST:PORT
-	Certs        *Certificates // nil for plain text
-	Conn         *grpc.ClientConn
-	Command      []string // what Start runs
-	*Process              // the last one that was started
+	*fleet.Node
+	Certs *Certificates // nil for plain text
+	Conn  *grpc.ClientConn
 }
 
-// URL returns the URL of one of the member's addresses.
-func (m *Member) URL(addr string) string {
-	if m.Certs != nil {
-		return "https://" + addr
+// NewMember makes n a member. With certificates, it encrypts all traffic.
+func NewMember(t testing.TB, n *fleet.Node, with *Certificates) *Member {
+	t.Helper()
+	if n.Etcd = true; with != nil {
+		n.HTTPS, n.Access.TLS = true, with.Trust
 	}
-	return "http://" + addr
+	m := &Member{Node: n, Certs: with}
+	m.Dial(t)
+	return m
 }
 
-// EtcdFlags returns the flags for a member's name, directory and URLs, and for [ElectionTimeout].
-func EtcdFlags(name, dir, client, peer string) []string {
-	return []string{
-		"--name", name, "--data-dir", dir, fmt.Sprint("--election-timeout=", ElectionTimeout.Milliseconds()),
-		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-	}
-}
-
-// Flags returns the member's [EtcdFlags], and those for its certificates.
-func (m *Member) Flags() []string {
-	flags := EtcdFlags(m.Name, m.Dir, m.URL(m.Client), m.URL(m.Peer))
-	if c := m.Certs; c != nil {
-		flags = append(flags, "--cert-file", c.Cert, "--key-file", c.Key,
-			"--peer-cert-file", c.Cert, "--peer-key-file", c.Key, "--peer-trusted-ca-file", c.CA, "--peer-client-cert-auth")
-	}
-	return flags
-}
+// EtcdTimeout is etcd's flag for [ElectionTimeout].
+var EtcdTimeout = fmt.Sprint("--election-timeout=", ElectionTimeout.Milliseconds())
 
 // Dial replaces Conn with a connection that reconnects quickly, and is closed when the test ends.
 func (m *Member) Dial(t testing.TB, options ...grpc.DialOption) {
@@ -87,22 +68,17 @@ func (m *Member) Dial(t testing.TB, options ...grpc.DialOption) {
 		transport = credentials.NewTLS(m.Certs.Trust)
 	}
 	retry := backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1, MaxDelay: 20 * time.Millisecond}
-	conn, err := grpc.NewClient("passthrough:"+m.Client, append(options,
+	conn, err := grpc.NewClient("passthrough:"+m.HTTP, append(options,
 		grpc.WithTransportCredentials(transport), grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: Patience}))...)
 	must(t, err)
 	m.Conn = conn
 	t.Cleanup(func() { _ = conn.Close() }) // it may be closed
 }
 
-// Start runs the member's command, with its log beside its directory.
+// Start runs the member's command: see [Start].
 func (m *Member) Start(t testing.TB) {
 	t.Helper()
-	m.Process = Start(t, m.Dir+".log", m.Command[0], m.Command[1:]...)
-}
-
-// Status returns the member's own view.
-func (m *Member) Status(ctx context.Context) (*pb.StatusResponse, error) {
-	return pb.NewMaintenanceClient(m.Conn).Status(ctx, &pb.StatusRequest{})
+	m.Process = Start(t, m.Log(), m.Command[0], m.Command[1:]...).Process
 }
 
 // An EtcdCluster is a list of members.
@@ -118,29 +94,31 @@ func NewEtcdCluster(t testing.TB, size int, with *Certificates, command []string
 	}
 	slices.Sort(addrs)
 	for i := range c {
-		name := fmt.Sprint("node", i+1)
-		c[i] = &Member{Name: name, Dir: filepath.Join(dir, name), Client: addrs[2*i], Peer: addrs[2*i+1], Certs: with}
-		c[i].Dial(t)
+		id := fmt.Sprint("node", i+1)
+		c[i] = NewMember(t, &fleet.Node{ID: id, Dir: filepath.Join(dir, id), HTTP: addrs[2*i], Raft: addrs[2*i+1]}, with)
 	}
-	for _, m := range c {
-		m.Command = slices.Concat(command, m.Flags(), []string{"--log-level=warn", "--initial-cluster", c.Initial()}, flags)
+	common := []string{EtcdTimeout, "--log-level=warn"}
+	if with != nil {
+		common = append(common, "--cert-file", with.Cert, "--key-file", with.Key,
+			"--peer-cert-file", with.Cert, "--peer-key-file", with.Key, "--peer-trusted-ca-file", with.CA, "--peer-client-cert-auth")
 	}
+	c.Fleet().Configure(command, append(common, flags...)...)
 	return c
 }
 
-// Initial returns the value of --initial-cluster.
-func (c EtcdCluster) Initial() string {
-	var all []string
+// Fleet returns the members' nodes.
+func (c EtcdCluster) Fleet() *fleet.Cluster {
+	all := new(fleet.Cluster)
 	for _, m := range c {
-		all = append(all, m.Name+"="+m.URL(m.Peer))
+		all.Nodes = append(all.Nodes, m.Node)
 	}
-	return strings.Join(all, ",")
+	return all
 }
 
-// Endpoints returns the client addresses.
+// Endpoints returns the client addresses as HOST:PORT.
 func (c EtcdCluster) Endpoints() (all []string) {
 	for _, m := range c {
-		all = append(all, m.Client)
+		all = append(all, m.HTTP)
 	}
 	return all
 }
@@ -154,34 +132,16 @@ func (c EtcdCluster) Start(t testing.TB) {
 	c.AwaitReady(t)
 }
 
-// AwaitReady waits until every member votes, knows the leader, and has its final storage version. A new
-// etcd cluster serves clients before its members have agreed on that.
+// AwaitReady waits for [fleet.Cluster.Ready].
 func (c EtcdCluster) AwaitReady(t testing.TB) {
 	t.Helper()
-	for _, m := range c {
-		AwaitCall(t, m.Name+" to be ready", func(ctx context.Context) error {
-			s, err := m.Status(ctx)
-			if err != nil {
-				return err
-			}
-			if s.GetLeader() == 0 || s.GetIsLearner() || version.Cluster(s.GetStorageVersion()) != version.Cluster(s.GetVersion()) {
-				return fmt.Errorf("its status is %v", s)
-			}
-			list, err := pb.NewClusterClient(m.Conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
-			if all := list.GetMembers(); err == nil && (len(all) < len(c) || slices.ContainsFunc(all, (*pb.Member).GetIsLearner)) {
-				return fmt.Errorf("its members are %v", all)
-			}
-			return err
-		})
-	}
+	Await(t, "the cluster to be ready", func() error { return c.Fleet().Ready(t.Context()) })
 }
 
-// Leader returns the member that reports that it is the leader.
-func (c EtcdCluster) Leader(ctx context.Context) (*Member, error) {
-	for _, m := range c {
-		if s, err := m.Status(ctx); err == nil && s.GetLeader() == s.GetHeader().GetMemberId() {
-			return m, nil
-		}
-	}
-	return nil, errors.New("no member is the leader")
+// Leader waits for a leader, and returns it.
+func (c EtcdCluster) Leader(t testing.TB) *Member {
+	t.Helper()
+	i, err := c.Fleet().Leader(t.Context())
+	must(t, err)
+	return c[i]
 }

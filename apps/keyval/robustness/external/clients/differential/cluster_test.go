@@ -77,7 +77,7 @@ func (n *node) stop() {
 // catchUp waits until the node has every write that any node has acknowledged.
 func (n *node) catchUp(t *testing.T) {
 	t.Helper()
-	harness.AwaitCall(t, n.Name+" to answer", func(ctx context.Context) error {
+	harness.AwaitCall(t, n.ID+" to answer", func(ctx context.Context) error {
 		if a := n.do(ctx, callOf("KV.Range", &pb.RangeRequest{Key: []byte{0}, CountOnly: true}), sender{token: n.token}); !isRefusal(a.err) {
 			return a.err
 		}

@@ -76,7 +76,7 @@ func (n *node) post(ctx context.Context, c call, token string) (*http.Response, 
 	if n.Certs != nil {
 		scheme = "https://"
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+n.Client+c.path(), bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+n.HTTP+c.path(), bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

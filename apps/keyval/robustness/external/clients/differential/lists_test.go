@@ -161,7 +161,7 @@ func (p *pods) list(r *random) *listing {
 	if method == "KV.Range" {
 		q.Limit = oneOf(r, []int64{0, 100, 300})
 	}
-	l := &listing{how: fmt.Sprintf("%s at %s: %s", method, at.Name, short(q)), objects: map[string]int64{}}
+	l := &listing{how: fmt.Sprintf("%s at %s: %s", method, at.ID, short(q)), objects: map[string]int64{}}
 	for {
 		a := at.do(p.ctx, callOf(method, q), sender{})
 		if a.err != nil {
@@ -212,7 +212,7 @@ func (p *pods) watch(at *node, from int64, enough func([]change) bool) (changes 
 		}
 	}
 	if err != nil {
-		p.t.Errorf("a watch at %s from revision %d on ends after %d changes: %v", at.Name, from, len(changes), err)
+		p.t.Errorf("a watch at %s from revision %d on ends after %d changes: %v", at.ID, from, len(changes), err)
 	}
 	return changes
 }

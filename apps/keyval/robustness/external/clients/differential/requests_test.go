@@ -158,7 +158,7 @@ func (r *run) checkExpiry() {
 	}
 	there := callOf("KV.Range", &pb.RangeRequest{Key: []byte("lasting/"), RangeEnd: []byte("lasting0")})
 	for _, n := range append(r.keyval[:1:1], r.etcd) {
-		harness.Await(r.t, "the lease to expire at "+n.Name, func() error {
+		harness.Await(r.t, "the lease to expire at "+n.ID, func() error {
 			a := n.do(r.t.Context(), there, sender{})
 			if a.err != nil || a.Message.(*pb.RangeResponse).Count > 0 {
 				return fmt.Errorf("got %s, want no keys\n%s", textOf(a), r.again())

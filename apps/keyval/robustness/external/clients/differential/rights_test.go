@@ -70,7 +70,7 @@ func (r *run) token(n *node, logIn call) string {
 	r.t.Helper()
 	a := n.do(r.t.Context(), logIn, sender{})
 	if a.err != nil {
-		r.t.Fatalf("%s refuses a login: %v", n.Name, a.err)
+		r.t.Fatalf("%s refuses a login: %v", n.ID, a.err)
 	}
 	return a.Message.(*pb.AuthenticateResponse).Token
 }

@@ -61,7 +61,7 @@ func (r *run) send(to *node, c call, json bool, by client) (want answer) {
 	got, repeated := r.sendAgain(to, c, sender{json, by.keyval}, want)
 	number := len(r.history)
 	changed := want.revision() > r.revision || want.err == nil && slices.Contains(changing, c.name())
-	r.history = append(r.history, &sent{number, to.Name, c, want, changed})
+	r.history = append(r.history, &sent{number, to.ID, c, want, changed})
 	r.revision = max(r.revision, want.revision())
 	if repeated || r.accepts(c, want, got) {
 		return want
@@ -72,7 +72,7 @@ func (r *run) send(to *node, c call, json bool, by client) (want answer) {
 	}
 	wanted, received := difference(want, got)
 	r.t.Errorf("request %d, %s by %s to %s%s:\n got %s\nwant %s\nrequest: %s\nthe last changes before it:\n%s\n%s",
-		number, c.name(), encoding, to.Name, as(by), received, wanted, short(c.request), r.history[:number].about(c, 6), r.again())
+		number, c.name(), encoding, to.ID, as(by), received, wanted, short(c.request), r.history[:number].about(c, 6), r.again())
 	r.compareState(by)
 	return want
 }
@@ -118,7 +118,7 @@ func (r *run) sendAgain(to *node, c call, as sender, want answer) (got answer, r
 			return got, repeated && !same(c, want, got)
 		}
 		if ctx.Err() != nil {
-			r.t.Fatalf("%s does not answer %s: %v", to.Name, c.name(), got.err)
+			r.t.Fatalf("%s does not answer %s: %v", to.ID, c.name(), got.err)
 		}
 		repeated = true
 		to.catchUp(r.t)
@@ -147,7 +147,7 @@ func (r *run) compareState(by client) {
 		for _, n := range r.keyval {
 			if got := n.do(r.t.Context(), c, sender{token: by.keyval}); !r.accepts(c, want, got) {
 				wanted, received := difference(want, got)
-				r.t.Fatalf("after %d requests, %s answers %s:\n got %s\nwant %s\n%s", len(r.history), n.Name, c.name(), received, wanted, r.again())
+				r.t.Fatalf("after %d requests, %s answers %s:\n got %s\nwant %s\n%s", len(r.history), n.ID, c.name(), received, wanted, r.again())
 			}
 		}
 	}

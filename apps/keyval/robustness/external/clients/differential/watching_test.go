@@ -52,7 +52,7 @@ func (r *run) beginWatch(w *watching, q *pb.WatchCreateRequest) {
 	if w.at.restarted && q.StartRevision == r.compacted && r.compacted > 0 {
 		q.PrevKv = false // after loading a snapshot, a node sends versions that etcd has compacted
 	}
-	r.history = append(r.history, &sent{len(r.history), w.at.Name, callOf("Watch.Watch", q), answer{}, false})
+	r.history = append(r.history, &sent{len(r.history), w.at.ID, callOf("Watch.Watch", q), answer{}, false})
 	r.askWatches(w, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: q}}, func(s *watchStream) int { return s.created })
 	id := w.etcd.newest
 	if id < 0 {
@@ -117,7 +117,7 @@ func (r *run) await(w *watching, s *watchStream, q proto.Message, holds func() b
 
 func (r *run) unanswered(w *watching, s *watchStream, q proto.Message) {
 	r.t.Helper()
-	at := w.at.Name
+	at := w.at.ID
 	if s == w.etcd {
 		at = "etcd"
 	}
@@ -181,7 +181,7 @@ func (r *run) compareWatches(w *watching) {
 			q = &pb.WatchCreateRequest{}
 		}
 		r.t.Errorf("watch %d at %s, after %d equal responses and events:\n got %s\nwant %s\nwatch: %s\nthe last changes:\n%s\n%s",
-			id, w.at.Name, at, next(b, at), next(a, at), short(q), r.history.about(callOf("Watch.Watch", q), 6), r.again())
+			id, w.at.ID, at, next(b, at), next(a, at), short(q), r.history.about(callOf("Watch.Watch", q), 6), r.again())
 	}
 }
 
@@ -256,7 +256,7 @@ func (r *run) watchByJSON(at *node) {
 		return lines
 	}
 	if want, got := events(r.etcd), events(at); !slices.Equal(got, want) {
-		r.t.Errorf("a watch by JSON at %s:\n got %s\nwant %s\nwatch: %s\n%s", at.Name, strings.Join(got, "\n     "), strings.Join(want, "\n     "), short(q), r.again())
+		r.t.Errorf("a watch by JSON at %s:\n got %s\nwant %s\nwatch: %s\n%s", at.ID, strings.Join(got, "\n     "), strings.Join(want, "\n     "), short(q), r.again())
 	}
 }
 
@@ -281,6 +281,6 @@ func (r *run) watchAs(by client, at *node) {
 	}
 	at.catchUp(r.t)
 	if want, got := begin(r.etcd, by.etcd), begin(at, by.keyval); got != want {
-		r.t.Errorf("a watch at %s%s:\n got %s\nwant %s\nwatch: %s\n%s", at.Name, as(by), got, want, short(q), r.again())
+		r.t.Errorf("a watch at %s%s:\n got %s\nwant %s\nwatch: %s\n%s", at.ID, as(by), got, want, short(q), r.again())
 	}
 }
