@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -55,20 +56,41 @@ func contestants() []Transport {
 // In a child, the Survey of its transport does not return.
 func TestMain(m *testing.M) {
 	if os.Getenv("KEYVAL_TRANSPORT_CHILD") != "" {
-		_, err := judge(append(contestants(), hanging(), ignoringTLS(), withURLs()), 0, io.Discard)
+		_, err := judge(append(contestants(), hanging(), ignoringTLS(), withURLs()), transporttest.Survey, 0, io.Discard)
 		panic(err)
 	}
 	os.Exit(m.Run())
 }
 
-func TestScorecard(t *testing.T) {
+// recorded returns the verdicts that matter to these tests without checking any rule, which would take
+// a minute. TestWithRealSurvey shows that the kit reaches the same ones.
+func recorded(t Transport, _ time.Duration, told func(transporttest.Verdict)) (all []transporttest.Verdict, _ error) {
+	lost, lacks := transporttest.Verdict{Broken: "<b>lost</b> | gone"}, transporttest.Verdict{Lacks: true}
+	verdicts := map[string]map[string]transporttest.Verdict{
+		"a <i>wrong</i> one": {"together": lost, "random": lost, "pipeline-close": lacks, "strangers": lacks},
+		"plain":              {"tls": {Broken: "it sends plain text"}},
+		"urls":               {"listener-silent": {Broken: "the kit cannot connect", Unchecked: true}},
+	}[t.Name]
+	for _, rule := range transporttest.Rules() {
+		v := verdicts[rule.Name]
+		v.Rule = rule
+		told(v)
+		all = append(all, v)
+	}
+	return all, nil
+}
+
+func TestScorecard(t *testing.T) { testScorecard(t, recorded) }
+
+func testScorecard(t *testing.T, check surveyor) {
+	t.Helper()
 	dir := t.TempDir()
 	docs := filepath.Join(dir, "page.md")
 	if err := os.WriteFile(docs, []byte("before\n"+docsBegin+"\nstale tables\n"+docsEnd+"\nafter\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var out, progress bytes.Buffer
-	if got := run([]string{"certify", "-dir", dir, "-docs", docs, "-limit", "10s", "-require"}, &out, &progress, contestants()); got != kit.ExitFailure {
+	if got := run([]string{"certify", "-dir", dir, "-docs", docs, "-limit", "10s", "-require"}, &out, &progress, contestants(), check); got != kit.ExitFailure {
 		t.Fatalf("got exit code %d, want %d for a broken rule: %s%s", got, kit.ExitFailure, &out, &progress)
 	}
 	read := func(name string) string {
@@ -132,9 +154,12 @@ func ignoringTLS() Transport {
 	}}
 }
 
-func TestRequireIncludesTLS(t *testing.T) {
+func TestRequireIncludesTLS(t *testing.T) { testRequireIncludesTLS(t, recorded) }
+
+func testRequireIncludesTLS(t *testing.T, check surveyor) {
+	t.Helper()
 	var out bytes.Buffer
-	code := run([]string{"certify", "-dir", t.TempDir(), "-require", "-allow-unchecked"}, &out, &out, []Transport{ignoringTLS()})
+	code := run([]string{"certify", "-dir", t.TempDir(), "-require", "-allow-unchecked"}, &out, &out, []Transport{ignoringTLS()}, check)
 	if want := "plain accepts Config.TLS, but is not secure"; code != kit.ExitFailure || !strings.Contains(out.String(), want) {
 		t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, want)
 	}
@@ -146,13 +171,16 @@ func withURLs() Transport {
 	return Transport{Name: "urls", Open: whole.Open, Bind: func() string { return "mem://" + whole.Bind() + ":1" }}
 }
 
-func TestUncheckedRuleDoesNotPass(t *testing.T) {
+func TestUncheckedRuleDoesNotPass(t *testing.T) { testUncheckedRuleDoesNotPass(t, recorded) }
+
+func testUncheckedRuleDoesNotPass(t *testing.T, check surveyor) {
+	t.Helper()
 	for flag, want := range map[string]int{"-allow-unchecked=false": kit.ExitFailure, "-allow-unchecked": 0} {
 		t.Run(flag, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			var out bytes.Buffer
-			code := run([]string{"certify", "-dir", dir, "-require", flag}, &out, &out, []Transport{withURLs()})
+			code := run([]string{"certify", "-dir", dir, "-require", flag}, &out, &out, []Transport{withURLs()}, check)
 			if says := "listener-silent: the kit cannot connect"; code != want || !strings.Contains(out.String(), says) {
 				t.Errorf("got exit code %d and %s, want %d and %q", code, &out, want, says)
 			}
@@ -167,7 +195,7 @@ func TestUncheckedRuleDoesNotPass(t *testing.T) {
 
 func TestStopsAtCloseThatHangs(t *testing.T) {
 	var out bytes.Buffer
-	code := run([]string{"certify", "-dir", t.TempDir(), "-limit", "300ms", "-require", "-allow-unchecked"}, &out, &out, []Transport{hanging()})
+	code := run([]string{"certify", "-dir", t.TempDir(), "-limit", "300ms", "-require", "-allow-unchecked"}, &out, &out, []Transport{hanging()}, transporttest.Survey)
 	for _, want := range []string{"stuck: 1 of", "stuck could not be checked: Close returns"} {
 		if code != kit.ExitFailure || !strings.Contains(out.String(), want) {
 			t.Errorf("got exit code %d and %s, want %d and %q", code, &out, kit.ExitFailure, want)
@@ -210,7 +238,7 @@ func TestCommandLine(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
-			if got := run(append([]string{"certify"}, tc.args...), &out, &out, tc.of); got != tc.code || !strings.Contains(out.String(), tc.says) {
+			if got := run(append([]string{"certify"}, tc.args...), &out, &out, tc.of, recorded); got != tc.code || !strings.Contains(out.String(), tc.says) {
 				t.Errorf("got exit code %d and %q, want %d and %q", got, &out, tc.code, tc.says)
 			}
 			if lines := strings.Count(out.String(), "\n"); tc.code == kit.ExitUsage && lines != 1 {

@@ -39,7 +39,7 @@ Usage: %s [flags]
 // Each transport runs in child processes, which re-execute this program. Any code before
 // Main runs in each of them too.
 func Main(transports ...Transport) {
-	os.Exit(run(os.Args, os.Stdout, os.Stderr, transports)) //nolint:revive // Main is the program's entire main
+	os.Exit(run(os.Args, os.Stdout, os.Stderr, transports, transporttest.Survey)) //nolint:revive // Main is the program's entire main
 }
 
 type settings struct {
@@ -48,7 +48,10 @@ type settings struct {
 	require, allowUnchecked bool
 }
 
-func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
+// A surveyor is [transporttest.Survey], or a substitute in tests.
+type surveyor func(t Transport, limit time.Duration, told func(transporttest.Verdict)) ([]transporttest.Verdict, error)
+
+func run(args []string, stdout, stderr io.Writer, transports []Transport, check surveyor) int {
 	program := filepath.Base(args[0])
 	s, err := parse(args)
 	if errors.Is(err, flag.ErrHelp) {
@@ -66,7 +69,7 @@ func run(args []string, stdout, stderr io.Writer, transports []Transport) int {
 		_, _ = fmt.Fprintf(stderr, "%s: %s\n", program, strings.ReplaceAll(err.Error(), "\n", "; "))
 		return kit.ExitUsage
 	}
-	c, err := judge(chosen, s.limit, stderr)
+	c, err := judge(chosen, check, s.limit, stderr)
 	if err == nil {
 		_, _ = io.WriteString(stdout, c.text())
 		err = c.Write(s.dir)
@@ -127,13 +130,13 @@ func choose(all []Transport, only string) ([]Transport, error) {
 	return kit.Choose("transport", all, known, only)
 }
 
-func judge(transports []Transport, limit time.Duration, progress io.Writer) (Card, error) {
+func judge(transports []Transport, check surveyor, limit time.Duration, progress io.Writer) (Card, error) {
 	c := Card{
 		Measured: time.Now().UTC().Format(time.DateOnly), On: runtime.GOOS + "/" + runtime.GOARCH,
 		Raft: kit.ModuleVersion("github.com/hashicorp/raft"),
 	}
 	for _, t := range transports {
-		r, err := survey(t, limit, progress)
+		r, err := survey(t, check, limit, progress)
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", t.Name, err)
 		}
@@ -143,13 +146,13 @@ func judge(transports []Transport, limit time.Duration, progress io.Writer) (Car
 }
 
 // survey checks t against all rules, and reports each broken one immediately.
-func survey(t Transport, limit time.Duration, progress io.Writer) (Result, error) {
+func survey(t Transport, check surveyor, limit time.Duration, progress io.Writer) (Result, error) {
 	began := time.Now()
 	reached, checked, rules := 0, 0, len(transporttest.Rules())
 	tell := func(what string) {
 		_, _ = fmt.Fprintf(progress, "%4.0fs  %s: %d of %d rules checked%s\n", time.Since(began).Seconds(), t.Name, checked, rules, what)
 	}
-	verdicts, err := transporttest.Survey(t, limit, func(v transporttest.Verdict) {
+	verdicts, err := check(t, limit, func(v transporttest.Verdict) {
 		reached++
 		if v.Unchecked {
 			return

@@ -16,7 +16,7 @@ func TestRules(t *testing.T) {
 	for _, r := range transporttest.Rules() {
 		t.Run(r.Name, func(t *testing.T) {
 			if r.Name == "random" || r.Name == "random-strict" {
-				t.Skip("it takes long, and the tests of package certify run it with this transport")
+				t.Skip("it takes long, and a long test of package certify runs it with this transport")
 			}
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {

@@ -1,0 +1,16 @@
+//go:build long
+
+package certify
+
+import (
+	"testing"
+
+	"github.com/forkbikash/keyval/rafttransport/transporttest"
+)
+
+// The quick tests' transports get the same reports when the kit really checks them.
+func TestWithRealSurvey(t *testing.T) {
+	t.Run("scorecard", func(t *testing.T) { testScorecard(t, transporttest.Survey) })
+	t.Run("TLS is required", func(t *testing.T) { testRequireIncludesTLS(t, transporttest.Survey) })
+	t.Run("unchecked rule", func(t *testing.T) { testUncheckedRuleDoesNotPass(t, transporttest.Survey) })
+}
