@@ -48,34 +48,23 @@ func firstBroken(t *testing.T, open logstore.Opener) (string, error) {
 	return "none", nil
 }
 
-// For every rule, some store passes all earlier rules and fails that one. In a bubble,
-// waiting takes no time and lets all other goroutines catch up.
+// For every rule, some store fails it. TestEachRuleIsFirstToCatchItsWrongStore also checks the rules
+// about large logs, and that the store passes all earlier rules.
 func TestEachRuleCatchesItsWrongStore(t *testing.T) {
 	all := wrongStores(t)
 	for _, r := range Rules() {
-		spoiled := all[r.Name]
-		delete(all, r.Name)
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
+			spoiled := all[r.Name]
 			if spoiled == nil {
 				t.Fatal("there is no wrong store for this rule")
 			}
+			if r.Large {
+				return
+			}
 			synctest.Test(t, func(t *testing.T) {
-				if got, err := firstBroken(t, spoiled(newShelf())); got != r.Name {
-					t.Errorf("the wrong store breaks %s first (%v)", got, err)
-				}
-			})
-		})
-	}
-	for name, spoiled := range all { // these have no rule of their own
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			synctest.Test(t, func(t *testing.T) {
-				for seed := range uint64(3) {
-					broken := func(r Rule) bool { return r.checkIn(quickLab(t, spoiled(newShelf()), seed)) != nil }
-					if !slices.ContainsFunc(randomRules(), broken) {
-						t.Errorf("the wrong store passes the random rules with seed %d", seed)
-					}
+				if r.checkIn(quickLab(t, spoiled(newShelf()), 1)) == nil {
+					t.Error("the wrong store passes")
 				}
 			})
 		})
@@ -160,20 +149,33 @@ func TestFailedVoteIsRepeated(t *testing.T) {
 	}
 }
 
+var correctStores = map[string]wrong{
+	"with gaps":       func(sh *shelf) logstore.Opener { return sh.open },
+	"contiguous":      around(func(s *session) logstore.Store { return contiguous{s} }),
+	"tracking commit": around(func(s *session) logstore.Store { return tracker{s, new(uint64)} }),
+}
+
+// TestCorrectStoresPassKit adds the rules about large logs, and child processes.
 func TestCorrectStoresPass(t *testing.T) {
-	for name, honest := range map[string]wrong{
-		"with gaps":       func(sh *shelf) logstore.Opener { return sh.open },
-		"contiguous":      around(func(s *session) logstore.Store { return contiguous{s} }),
-		"tracking commit": around(func(s *session) logstore.Store { return tracker{s, new(uint64)} }),
-	} {
-		t.Run(name, func(t *testing.T) { RunWith(t, honest(newShelf()), Options{Strict: true}) })
+	for name, honest := range correctStores {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				for _, r := range slices.DeleteFunc(Rules(), func(r Rule) bool { return r.Large }) {
+					if err := r.checkIn(quickLab(t, honest(newShelf()), 1)); err != nil {
+						t.Errorf("%s: %v", r.Name, err)
+					}
+				}
+			})
+		})
 	}
 }
 
+// forgets is a store that is empty whenever it is opened.
+var forgets = opening(func(_ *shelf, dir string, o logstore.Options) (logstore.Store, error) { return newShelf().open(dir, o) })
+
 // A store that loses its data must not pass as durable.
 func TestVolatileStoreIsCaught(t *testing.T) {
-	forgets := opening(func(_ *shelf, dir string, o logstore.Options) (logstore.Store, error) { return newShelf().open(dir, o) })
-	t.Run("as volatile", func(t *testing.T) { RunVolatile(t, forgets(nil)) })
 	if got, err := firstBroken(t, forgets(nil)); got != "one-entry" {
 		t.Errorf("as durable it breaks %s first (%v), want one-entry", got, err)
 	}

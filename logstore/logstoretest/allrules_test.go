@@ -1,0 +1,50 @@
+//go:build long
+
+package logstoretest
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+)
+
+// For every rule, some store passes all earlier rules and fails that one. In a bubble,
+// waiting takes no time and lets all other goroutines catch up.
+func TestEachRuleIsFirstToCatchItsWrongStore(t *testing.T) {
+	all := wrongStores(t)
+	for _, r := range Rules() {
+		spoiled := all[r.Name]
+		delete(all, r.Name)
+		t.Run(r.Name, func(t *testing.T) {
+			t.Parallel()
+			if spoiled == nil {
+				t.Fatal("there is no wrong store for this rule")
+			}
+			synctest.Test(t, func(t *testing.T) {
+				if got, err := firstBroken(t, spoiled(newShelf())); got != r.Name {
+					t.Errorf("the wrong store breaks %s first (%v)", got, err)
+				}
+			})
+		})
+	}
+	for name, spoiled := range all { // these have no rule of their own
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				for seed := range uint64(3) {
+					broken := func(r Rule) bool { return r.checkIn(quickLab(t, spoiled(newShelf()), seed)) != nil }
+					if !slices.ContainsFunc(randomRules(), broken) {
+						t.Errorf("the wrong store passes the random rules with seed %d", seed)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestCorrectStoresPassKit(t *testing.T) {
+	for name, honest := range correctStores {
+		t.Run(name, func(t *testing.T) { RunWith(t, honest(newShelf()), Options{Strict: true}) })
+	}
+	t.Run("volatile", func(t *testing.T) { RunVolatile(t, forgets(nil)) })
+}
