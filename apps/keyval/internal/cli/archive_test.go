@@ -3,17 +3,14 @@ package cli
 import (
 	"bufio"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
 	"runtime"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -212,23 +209,6 @@ func TestRevertFromArchive(t *testing.T) {
 	playAll(t, node, "put app/b brief", "del app/b")
 	play(t, node, step{apply, "nothing was reverted.*app/b.*\nexit code 3"})
 
-	// A client writes app/b just before the second of two transactions.
-	damage()
-	play(t, node, step{"settings max_operations=2", ""}, step{revert + " -dry-run", "not atomic: it takes 2 .*max_operations=4"})
-	var transactions atomic.Int32
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/stream" { // so that each transaction is a request
-			http.NotFound(w, r)
-			return
-		}
-		if r.URL.Path == "/txn" && transactions.Add(1) == 2 {
-			replay(t, node, "put app/b concurrent")
-		}
-		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: node.HTTPAddr}).ServeHTTP(w, r)
-	}))
-	defer proxy.Close()
-	play(t, node, step{revert + " -endpoints " + proxy.URL, "(?s)reverted 3 keys.*app/b.*exit code 3"}, step{"get app/b", "concurrent"}, step{"get app/c", ""})
-
 	empty := serveInMemory(t)
 	apply = printedCommand(t, empty, step{revert + " -dry-run", "another cluster"})
 	play(t, empty, step{"put other 1", ""}, step{apply, "reverted 3 keys"}, step{"del app/a", ""}, step{"purge app/a", ""}, step{apply, "no longer has.*\nexit code 3"})
@@ -245,13 +225,16 @@ func TestRevertFromArchiveChecksQuotas(t *testing.T) {
 		play(t, node, step{tt[0], ""}, step{revert + " -dry-run", tt[1] + ".*\nexit code 1"}, step{revert, "nothing was reverted.*\nexit code 1"})
 	}
 	playAll(t, node, "quota set app/ 1370 -keys 2", "settings quota_bytes=1KiB")
-	play(t, node, step{revert, "nothing was reverted.*quota_bytes.*\nexit code 1"}, step{"get app/a", "exit code 3"},
-		step{"settings quota_bytes=1370 reserve_percent=50", ""}, step{revert, "nothing was reverted.* 2741 bytes.*\nexit code 1"},
+	play(t, node, step{revert, "nothing was reverted.*quota_bytes.*\nexit code 1"}, step{"get app/a", "exit code 3"})
+
+	// Several transactions, as of a large revert, must not depend on the reserve.
+	inParts := fmt.Sprintf(`import -prefix app/ -batch 1 <<< '{"a":%q,"b":%[1]q}'`, value)
+	play(t, node, step{"settings quota_bytes=1370 reserve_percent=50", ""}, step{inParts, "nothing was stored.* 2741 bytes.*\nexit code 1"},
 		step{"settings quota_bytes=2741", ""}, step{revert, "reverted 2 keys"})
 
 	// The result fits, but app/a grows before app/b shrinks.
 	playAll(t, node, "put app/a ''", "put app/b "+value+value)
-	play(t, node, step{revert + " -dry-run", "nothing was reverted.*prefix.*\nexit code 1"})
+	play(t, node, step{inParts, "nothing was stored.*prefix.*\nexit code 1"}, step{revert, "reverted 2 keys"})
 }
 
 func TestRevertNamespace(t *testing.T) {

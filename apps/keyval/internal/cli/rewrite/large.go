@@ -2,6 +2,7 @@ package rewrite
 
 import (
 	"context"
+	"slices"
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -19,6 +20,29 @@ func Combine(c *client.Client, writes []Change, guards []api.Compare, format uin
 		return nil
 	}
 	return c.Txn().Bulk().If(guards...).Then(operations...)
+}
+
+// Guards returns conditions that hold unless one of the keys own was written after a revision. Each covers a
+// range between the others, which may change at any rate. Both lists are sorted. A deletion passes unnoticed.
+func Guards(own, others []string, revision uint64) (guards []api.Compare) {
+	for len(own) > 0 {
+		n := len(own)
+		if next, _ := slices.BinarySearch(others, own[0]+"\x00"); next < len(others) {
+			n, _ = slices.BinarySearch(own, others[next])
+		}
+		guards = append(guards, api.Compare{Key: own[0], To: own[n-1] + "\x00", All: true, Target: api.TargetModRevision, Op: api.Less, Number: revision + 1})
+		own = own[n:]
+	}
+	return guards
+}
+
+// JoinGuards returns at most limit guards that cover the given ones, and some of the keys between them.
+func JoinGuards(guards []api.Compare, limit int) (joined []api.Compare) {
+	for part := range slices.Chunk(guards, max(1, (len(guards)+limit-1)/limit)) {
+		joined = append(joined, part[0])
+		joined[len(joined)-1].To = part[len(part)-1].To
+	}
+	return joined
 }
 
 // CanRevert reports whether keyval revert -change can undo writes that were committed at a revision.
