@@ -12,16 +12,22 @@ import (
 type goConn struct {
 	client  *client.Client
 	options []client.ReadOption
+	put     []client.PutOption
 }
 
 // Client returns a Conn that calls c, like one of many goroutines that share a client. Closing it
 // leaves c open.
 func Client(c *client.Client, options ...client.ReadOption) Conn {
-	return goConn{c, options}
+	return goConn{client: c, options: options}
+}
+
+// LeasedClient is like [Client], but its keys belong to a lease.
+func LeasedClient(c *client.Client, lease string, options ...client.ReadOption) Conn {
+	return goConn{c, options, []client.PutOption{client.WithLease(lease)}}
 }
 
 func (c goConn) Put(ctx context.Context, key string, value []byte) error {
-	_, err := c.client.Put(ctx, key, value)
+	_, err := c.client.Put(ctx, key, value, c.put...)
 	return kindOf(err)
 }
 

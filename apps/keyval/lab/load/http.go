@@ -28,6 +28,7 @@ import (
 type HTTP struct {
 	cluster *cluster
 	level   string
+	lease   string // the query of a write
 	header  string
 }
 
@@ -35,6 +36,8 @@ type HTTP struct {
 type HTTPOptions struct {
 	// Consistency is the consistency level of reads. Empty means the server's default.
 	Consistency string
+	// Lease is the lease of the keys, if they have one.
+	Lease string
 	// Header is sent with every request, for example to carry credentials.
 	Header http.Header
 	// TLS configures https endpoints. Nil means the system's CAs.
@@ -50,6 +53,9 @@ func NewHTTP(endpoints []string, o HTTPOptions) (*HTTP, error) {
 	h := &HTTP{cluster: c}
 	if o.Consistency != "" {
 		h.level = "?consistency=" + url.QueryEscape(o.Consistency)
+	}
+	if o.Lease != "" {
+		h.lease = "?lease=" + url.QueryEscape(o.Lease)
 	}
 	for name, values := range o.Header {
 		for _, v := range values {
@@ -78,7 +84,7 @@ type httpConn struct {
 
 func (c *httpConn) Put(ctx context.Context, key string, value []byte) error {
 	at := c.cluster.leader(ctx, c.home)
-	c.begin(http.MethodPut, at, key, "")
+	c.begin(http.MethodPut, at, key, c.lease)
 	c.out = append(c.out, "Content-Length: "...)
 	c.out = strconv.AppendInt(c.out, int64(len(value)), 10)
 	c.out = append(c.out, "\r\n\r\n"...)
