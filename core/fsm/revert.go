@@ -12,8 +12,8 @@ import (
 	"github.com/forkbikash/keyval/core/internal/rule"
 )
 
-// maxRevertKeys bounds the keys in the range of a revert, because other requests wait for it.
-const maxRevertKeys = 1_000_000
+// MaxRevertKeys bounds the keys in the range of a revert, because other requests wait for it.
+const MaxRevertKeys = 1_000_000
 
 // revert writes the differences between now and an earlier moment. Replicas have equal histories
 // and journals, so they find the same.
@@ -132,7 +132,7 @@ func (r *revertPlan) admit() error {
 	switch {
 	case !s.since(version8):
 		return fmt.Errorf("%w: a revert requires version %d", ErrMinVersion, version8)
-	case s.space.live.count(r.Range) > maxRevertKeys:
+	case s.space.live.count(r.Range) > MaxRevertKeys:
 		return ErrRevertTooLarge
 	}
 	r.now = s.revision
@@ -185,9 +185,9 @@ func (c *comparison) eachLimited(visit func(pair)) error {
 	err := c.each(func(p pair) bool {
 		visit(p)
 		keys++
-		return keys <= maxRevertKeys
+		return keys <= MaxRevertKeys
 	})
-	if keys > maxRevertKeys {
+	if keys > MaxRevertKeys {
 		return ErrRevertTooLarge
 	}
 	return err

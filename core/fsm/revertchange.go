@@ -79,7 +79,7 @@ func (r *revertPlan) keysInHistory() (keys []changedKey, recent bool, _ error) {
 		if r.Contains(rec.key()) {
 			names = append(names, rec.key())
 		}
-		return len(names) <= maxRevertKeys
+		return len(names) <= MaxRevertKeys
 	}
 	for n, end := h.after(before), h.after(before+1); n < end; n++ {
 		if rec := h.change(n).rec; !rec.empty() {
@@ -87,7 +87,7 @@ func (r *revertPlan) keysInHistory() (keys []changedKey, recent bool, _ error) {
 		} else {
 			s.eachVersion(h.bulk(n).trees, r.Range, func(at slot) (record, bool) { return s.space.entry(at).rec, true }, add)
 		}
-		if len(names) > maxRevertKeys {
+		if len(names) > MaxRevertKeys {
 			return nil, false, ErrRevertTooLarge
 		}
 	}

@@ -13,15 +13,18 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/cli/rewrite"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/recipes"
+	"github.com/forkbikash/keyval/core/fsm"
 )
 
 const delAbout = `Deleting a missing key is not an error unless you pass -if-present. With -prefix, or -from
 and -to, all keys in the range are deleted at one revision. For an open end, give one bound and -all.
-The command that undoes this is printed on standard error.
+The command that undoes this is printed on standard error. If the history cannot keep so much, del
+warns instead, and at a terminal asks first.
 
 Lock keys begin with _locks/ and election keys with _elections/. Deleting one takes the lock or
 leadership from its holder immediately, and the holder is named on standard error.
@@ -30,9 +33,9 @@ leadership from its holder immediately, and the holder is named on standard erro
 // A deletion is keyval del with its flags.
 type deletion struct {
 	session.RangeFlags
-	cond        conditionFlags
-	all, dryRun bool
-	cmd         *cli.Command
+	cond             conditionFlags
+	all, dryRun, yes bool
+	cmd              *cli.Command
 }
 
 // delCommand is keyval del.
@@ -52,6 +55,7 @@ Examples:
 		Flags: slices.Concat(d.RangeFlags.Settings(), []cli.Flag{
 			&cmdline.Setting{Name: "all", NoEnv: true, Usage: "all keys, or all from -from on, or all before -to", Parse: cmdline.Bool(&d.all)},
 			&cmdline.Setting{Name: "dry-run", NoEnv: true, Usage: "change nothing; list the keys that would be deleted", Parse: cmdline.Bool(&d.dryRun)},
+			session.YesSetting(&d.yes),
 		}, d.cond.settings()[1:]), // without -if-absent
 	}
 	return session.Define(d.cmd, session.Action{
@@ -90,8 +94,18 @@ func (d *deletion) run(ctx context.Context, s *session.Session) error {
 		return err
 	case len(conditions) > 0 && !single:
 		return cmdline.Usagef("-if-present and -if-revision apply only to a single key")
-	case d.dryRun:
-		return d.preview(ctx, s, keys)
+	}
+	var undo rewrite.Undo
+	if !single {
+		if undo, err = d.undo(ctx, s, keys); err != nil {
+			return err
+		}
+	}
+	if d.dryRun {
+		return d.preview(ctx, s, keys, undo)
+	}
+	if err := s.Confirm(ctx, undo.Lost, d.yes); err != nil {
+		return err
 	}
 	holders := holders(ctx, s, keys)
 	var done client.Written
@@ -109,15 +123,51 @@ func (d *deletion) run(ctx context.Context, s *session.Session) error {
 	if err := s.Deleted(done, err); err != nil {
 		return s.ExplainMissingKey(ctx, err, client.Linearizable())
 	}
-	if !single && done.Deleted > 0 && s.Format == session.FormatTable {
+	if !single && done.Deleted > 0 && s.Format == session.FormatTable && undo.Lost == "" {
 		err = s.Stdout.Flush()
-		s.Note("to undo this, run: %s", undoDeletion(s, d.cmd, &d.RangeFlags, done.Revision))
+		undo.Warn(s)
+		s.Note("%s: %s", undo.Intro(), undoDeletion(s, d.cmd, &d.RangeFlags, done.Revision))
 	}
 	return err
 }
 
+// undo tells how long the deletion of a range could be reverted.
+func (d *deletion) undo(ctx context.Context, s *session.Session, keys client.Range) (rewrite.Undo, error) {
+	limits, err := rewrite.ReadLimits(ctx, s) // after it, the node's own state is current
+	var size fsm.ChangeSize
+	if err == nil {
+		size, err = d.size(ctx, s, keys, limits)
+	}
+	if errors.Is(err, client.ErrForbidden) {
+		return rewrite.Undo{Lost: "this deletion may be too large to undo: measuring it needs permission to read the keys"}, nil
+	}
+	return limits.UndoOf(size), err
+}
+
+// size measures the range. It may return more if even that fits the journal, and less if even that fits nowhere.
+func (d *deletion) size(ctx context.Context, s *session.Session, keys client.Range, limits rewrite.Limits) (fsm.ChangeSize, error) {
+	isPrefix := !d.ByFrom.Given() && !d.ByTo.Given()
+	usage, err := s.Usage(ctx, cmp.Or(d.Prefix, prefixOfRange(&d.RangeFlags)), 1)
+	if err == nil && usage.Total != nil {
+		size := fsm.DeletionOf(fsm.Usage{Keys: usage.Total.Keys, Bytes: usage.Total.Bytes})
+		if size.Note = s.NoteBytes(); isPrefix || size.FitsJournal(limits.JournalBytes) {
+			return size, nil
+		}
+	}
+	size := fsm.ChangeSize{IsRange: true, Note: s.NoteBytes()}
+	for page, err := range s.List(ctx, keys, client.PageSize(session.PageSize), client.Linearizable()) {
+		for _, kv := range page.Items {
+			rewrite.Add(&size, &kv, nil)
+		}
+		if err != nil || limits.UndoOf(size).Lost != "" {
+			return size, err
+		}
+	}
+	return size, nil
+}
+
 // preview prints what the deletion would do, and fails if its condition does not hold.
-func (d *deletion) preview(ctx context.Context, s *session.Session, keys client.Range) error {
+func (d *deletion) preview(ctx context.Context, s *session.Session, keys client.Range, undo rewrite.Undo) error {
 	var count, revision uint64
 	for page, err := range s.List(ctx, keys, client.KeysOnly(), client.PageSize(session.PageSize), client.Linearizable()) {
 		if err != nil {
@@ -145,6 +195,7 @@ func (d *deletion) preview(ctx context.Context, s *session.Session, keys client.
 		}
 	}
 	warnEvicted(s, holders(ctx, s, keys), true)
+	undo.Warn(s)
 	switch s.Format {
 	case session.FormatJSON:
 		return s.JSON(session.Fields{"revision": revision, "deleted": count, "dry_run": true})
@@ -157,18 +208,23 @@ func (d *deletion) preview(ctx context.Context, s *session.Session, keys client.
 // undoDeletion returns the command that reverts the deletion of a range. It names a prefix of the range if
 // there is one, because the revert needs permission to read all keys that it looks at.
 func undoDeletion(s *session.Session, cmd *cli.Command, keys *session.RangeFlags, revision uint64) string {
-	folder := keys.ByFrom.Text()
-	whole := strings.HasSuffix(folder, "/") && keys.ByTo.Text() == api.PrefixEnd(folder)
-	for !whole && !strings.HasPrefix(keys.ByTo.Text(), folder) {
-		folder = folder[:len(folder)-1]
-	}
-	words := []string{"keyval revert"}
+	folder, words := prefixOfRange(keys), []string{"keyval revert"}
 	if folder = cmp.Or(folder[:strings.LastIndexByte(folder, '/')+1], folder); folder != "" && utf8.ValidString(folder) {
 		words = append(words, session.WithValue("-prefix", folder))
 	} else if keys.Prefix != "" {
 		words = append(words, session.FlagText(keys.ByPrefix))
 	}
 	return strings.Join(slices.Concat(words, []string{fmt.Sprint("-change r", revision)}, s.ConnectionFlags(cmd)), " ")
+}
+
+// prefixOfRange returns a prefix of all keys between -from and -to.
+func prefixOfRange(keys *session.RangeFlags) string {
+	prefix := keys.ByFrom.Text()
+	whole := strings.HasSuffix(prefix, "/") && keys.ByTo.Text() == api.PrefixEnd(prefix)
+	for !whole && !strings.HasPrefix(keys.ByTo.Text(), prefix) {
+		prefix = prefix[:len(prefix)-1]
+	}
+	return prefix
 }
 
 // holders returns the clients that would lose a lock or leadership if keys were deleted. Call it

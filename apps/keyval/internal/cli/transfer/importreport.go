@@ -60,7 +60,7 @@ func (p *prefixImporter) report(undo string) error {
 		text += fmt.Sprintf(", revisions %d to %d", p.written.first, p.written.last)
 	}
 	if undo != "" {
-		text += "; to undo this, run:\n  " + undo
+		text += "; " + p.kept.Intro() + ":\n  " + undo
 	}
 	return p.Line("stored", text)
 }
