@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"time"
@@ -96,6 +97,18 @@ func Describe(r io.Reader) (Description, error) {
 	}
 	return d, nil
 }
+
+// DescribeStart reads only the first block, which has the cluster, the index and the revision. If r ends
+// before that, the error is [io.ErrUnexpectedEOF].
+func DescribeStart(r io.Reader) (d Description, err error) {
+	if err := d.read(r, func(byte, []byte) error { return io.EOF }); err != io.EOF { //nolint:errorlint // it is ours
+		return Description{}, err
+	}
+	return d, nil
+}
+
+// BeginsSnapshot reports whether a file that begins with these bytes is a snapshot, which may be damaged.
+func BeginsSnapshot(start []byte) bool { return bytes.HasPrefix(start, []byte(snapshotMagic)) }
 
 // read describes a snapshot, and passes each block to visit, which may be nil.
 func (d *Description) read(r io.Reader, visit func(kind byte, raw []byte) error) (err error) {

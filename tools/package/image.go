@@ -67,7 +67,8 @@ func (r *release) image(p platform) error {
 	)
 	return r.addImage(&r.own, p, files, v1.Config{
 		Entrypoint: []string{"/usr/bin/keyval"}, Cmd: []string{"serve"},
-		Env:  []string{"PATH=/usr/bin", "KEYVAL_DIR=" + imageData},
+		// A state that keyval restore saved in the container would be lost with it. On the volume, it asks for -save.
+		Env:  []string{"PATH=/usr/bin", "KEYVAL_DIR=" + imageData, "XDG_STATE_HOME=" + imageData},
 		User: "65532:65532", WorkingDir: imageHome,
 		Volumes:      map[string]struct{}{imageData: {}},
 		ExposedPorts: map[string]struct{}{"11000/tcp": {}, "12000/tcp": {}},

@@ -84,8 +84,7 @@ func TestRestoreSavesConcurrentWrite(t *testing.T) {
 	staging, file := serveInMemory(t), " '"+filepath.Join(t.TempDir(), "backup")+"'"
 	playAll(t, staging, "put test 1", "backup"+file)
 	for before := int32(1); ; before++ {
-		dir := t.TempDir()
-		t.Chdir(dir)
+		dir := saveDir(t)
 		node := serveInMemory(t)
 		var looks atomic.Int32
 		proxy := intercept(t, node, func(_ http.ResponseWriter, r *http.Request) bool {

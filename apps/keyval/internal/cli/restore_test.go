@@ -177,14 +177,14 @@ func TestScriptKeepsAWayBack(t *testing.T) {
 		"new cluster": {[]string{"user add root -roles root -no-password"}, "restore", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
+			dir := saveDir(t)
 			node := serveInMemory(t)
 			playAll(t, node, tt.before...)
 			if strings.HasPrefix(tt.mistake, "restore") {
 				tt.mistake += file
 			}
 			output := play(t, node, step{tt.mistake, ""})
-			if saved, _ := filepath.Glob("keyval-before-*.backup"); len(saved) != tt.saved || strings.Count(output, "to return to it") != tt.saved {
+			if saved, _ := filepath.Glob(filepath.Join(dir, "keyval-before-*.backup")); len(saved) != tt.saved || strings.Count(output, "to return to it") != tt.saved {
 				t.Errorf("got the files %q and the output %q, want %d saved states", saved, output, tt.saved)
 			}
 		})

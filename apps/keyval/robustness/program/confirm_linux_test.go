@@ -72,7 +72,7 @@ func TestRestorePromptsAndCanBeUndone(t *testing.T) {
 	n := production.nodes[0]
 	n.put("precious", "data")
 	saved := func() []string {
-		found, _ := filepath.Glob(filepath.Join(production.dir, "keyval-before-restore-*"))
+		found, _ := filepath.Glob(filepath.Join(production.dir, ".local/state/keyval/keyval-before-restore-*"))
 		return found
 	}
 	check := func(err error) {

@@ -20,7 +20,7 @@ func TestReasonToKeep(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = errors.Join(composer.End(nil), os.WriteFile("r7", backup.Bytes(), 0o600), os.WriteFile("newer", []byte("keyvalSN\xff"), 0o600),
-		os.WriteFile("truncated", backup.Bytes()[:20], 0o600))
+		os.WriteFile("truncated", backup.Bytes()[:20], 0o600), os.WriteFile("empty", nil, 0o600), os.WriteFile("notes", []byte("key"), 0o600))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,6 +35,8 @@ func TestReasonToKeep(t *testing.T) {
 		{"newer", fsm.Description{}, "newer release"},
 		{"no\x00file", fsm.Description{}, "cannot be read"},
 		{"truncated", fsm.Description{}, ""},
+		{"empty", fsm.Description{}, ""},
+		{"notes", fsm.Description{}, "not a backup"},
 		{"missing", fsm.Description{}, ""},
 	} {
 		got := reasonToKeep(t.Context(), new(session.Session), tt.file, tt.next, new(replace.AgeOptions))

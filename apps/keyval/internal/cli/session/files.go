@@ -97,7 +97,7 @@ type FileOptions struct {
 	// Private makes the new file readable only by its owner.
 	Private bool
 	// Place is called with the existing file's path once the new contents are complete. It returns that
-	// path to replace the file, or another one in the same directory.
+	// path to take the file's place, or another one in the same directory.
 	Place func(existing string) string
 }
 
@@ -130,6 +130,7 @@ func (s *Session) WriteFileWith(ctx context.Context, file string, o FileOptions,
 	if info != nil && o.Place != nil {
 		place = o.Place(target)
 	}
+	info, _ = os.Stat(place) // Place may have moved the file
 	if err := os.Rename(temp, place); err != nil {
 		return errors.Join(err, os.Remove(temp))
 	}

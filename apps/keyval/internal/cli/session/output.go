@@ -236,6 +236,9 @@ func EscapeUnprintable(text string) string {
 
 // ClusterName describes a cluster by its id and members, which may come from any file.
 func ClusterName(id string, members []string) string {
+	if len(members) == 0 {
+		return EscapeUnprintable(id)
+	}
 	return EscapeUnprintable(fmt.Sprintf("%s (%s)", id, strings.Join(members, ", ")))
 }
 
