@@ -33,7 +33,7 @@ func TestSecretFile(t *testing.T) {
 			t.Errorf("%q: got %v, want %q and nothing secret", tt.text, err, tt.refused)
 		}
 	}
-	if _, err := SecretFile(file + "s", "password"); err == nil {
+	if _, err := SecretFile(file+"s", "password"); err == nil {
 		t.Error("a file that is not there was read")
 	}
 }

@@ -21,7 +21,7 @@ type Page struct {
 // Roff returns the page in roff format, for man.
 func (p Page) Roff() string {
 	var b roff
-	fmt.Fprintf(&b, ".TH KEYVAL 1 \"\" \"keyval %s\" \"User Commands\"\n", escape(p.Version))
+	fmt.Fprintf(&b.Builder, ".TH KEYVAL 1 \"\" \"keyval %s\" \"User Commands\"\n", escape(p.Version))
 	b.WriteString(".nh\n.ad l\n") // do not hyphenate variable names
 	b.WriteString(".SH NAME\nkeyval \\- a replicated key\\-value store\n.SH DESCRIPTION\n")
 	b.text(p.Program.Usage)
@@ -41,15 +41,18 @@ func (p Page) Roff() string {
 
 type roff struct{ strings.Builder }
 
-func (b *roff) heading(text string)   { fmt.Fprintf(b, ".PP\n\\fB%s\\fR\n", escape(text)) }
-func (b *roff) paragraph(text string) { fmt.Fprintf(b, ".PP\n%s\n", escape(text)) }
-func (b *roff) example(text string)   { fmt.Fprintf(b, ".PP\n.RS 4\n.nf\n%s\n.fi\n.RE\n", escape(text)) }
+func (b *roff) heading(text string)   { fmt.Fprintf(&b.Builder, ".PP\n\\fB%s\\fR\n", escape(text)) }
+func (b *roff) paragraph(text string) { fmt.Fprintf(&b.Builder, ".PP\n%s\n", escape(text)) }
+func (b *roff) example(text string) {
+	fmt.Fprintf(&b.Builder, ".PP\n.RS 4\n.nf\n%s\n.fi\n.RE\n", escape(text))
+}
+
 func (b *roff) item(tag, text string) {
-	fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n%s\n", escape(tag), escape(text))
+	fmt.Fprintf(&b.Builder, ".TP\n\\fB%s\\fR\n%s\n", escape(tag), escape(text))
 }
 
 func (b *roff) command(cmd *cli.Command) {
-	fmt.Fprintf(b, ".SS %s\n", escape(cmd.HelpName))
+	fmt.Fprintf(&b.Builder, ".SS %s\n", escape(cmd.HelpName))
 	b.paragraph(cmd.HelpName + ": " + cmd.Usage + ".")
 	b.heading("Usage:")
 	if cmd.Action != nil {
