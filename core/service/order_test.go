@@ -136,6 +136,12 @@ func TestFirstWriteOfTermIsNotDelayed(t *testing.T) {
 		if mustWait(first) || mustWait(second) {
 			t.Error("a write that arrived after the election waits")
 		}
+		_ = second.attempt(t.Context(), "n2", 1, func(ctx context.Context) error {
+			if inorder.FromContext(ctx) != nil {
+				t.Error("a write that follows none is ordered, and so neither batched nor shed")
+			}
+			return nil
+		})
 	})
 }
 
