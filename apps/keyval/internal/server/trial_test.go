@@ -132,6 +132,16 @@ func TestTrial(t *testing.T) {
 	}
 }
 
+// A node has stopped for want of an id, and restarts with one.
+func TestContestedNodeRejoinsOnlyUnderListedID(t *testing.T) {
+	s := &server{cfg: Config{ID: "a"}, id: identity{nodeID: "a"}}
+	for listed, want := range map[string]bool{"a": true, "z": false} {
+		if err := s.contested("claimed", &formerCluster{NodeID: listed}); (toRejoin(err) != nil) != want {
+			t.Errorf("listed as %s: got %v, want a rejoin: %t", listed, err, want)
+		}
+	}
+}
+
 // onTrial returns a server that has just founded a cluster, and whose requests go to caller.
 func onTrial(t *testing.T, caller fakeCaller) *server {
 	t.Helper()
