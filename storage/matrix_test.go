@@ -4,6 +4,7 @@ package storage_test
 
 import (
 	"os"
+	"slices"
 	"testing"
 
 	"github.com/forkbikash/keyval/logstore"
@@ -18,6 +19,20 @@ import (
 // matrixEnv, set to "full", checks every engine against all rules in every mode of the
 // guard, as make certify does.
 const matrixEnv = "KEYVAL_TEST_MATRIX"
+
+// TestRulesAtRandom completes TestRules.
+func TestRulesAtRandom(t *testing.T) {
+	rules := logstoretest.Rules()
+	random := rules[slices.IndexFunc(rules, func(r logstoretest.Rule) bool { return r.Name == "random" })]
+	for _, tc := range durable {
+		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
+			if err := random.Check(guarded(tc.open), t.TempDir(), false); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
 
 // TestRulesInAllModes checks every engine against all rules, without the guard and with it. The guard's
 // modes are spread over the engines.

@@ -63,8 +63,8 @@ func TestOpenErrorsNameDirectoryOrSettings(t *testing.T) {
 	}
 }
 
-// TestRules checks every engine, with the default guard, against all rules that need no large log.
-// TestRulesInAllModes covers the rest, and other settings and modes.
+// TestRules checks every engine, with the default guard, against the rules that are quick.
+// TestRulesAtRandom and TestRulesInAllModes cover the rest, and other settings and modes.
 func TestRules(t *testing.T) {
 	t.Run("mem", func(t *testing.T) { checkRules(t, guardedMem, true) })
 	for _, tc := range durable {
@@ -76,11 +76,13 @@ func guardedMem(dir string, o logstore.Options) (logstore.Store, error) {
 	return wrappedBy(memstore.Open, func(s logstore.Store) logstore.Store { return guard.Wrap(s, nil) })(dir, o)
 }
 
-// checkRules is logstoretest.Run in this process, without the rules about large logs.
+// checkRules is logstoretest.Run in this process, without the rules about large logs. A durable store
+// is also spared the random rule, which takes seconds on a disk.
 func checkRules(t *testing.T, open logstore.Opener, volatile bool) {
 	t.Helper()
 	for _, r := range logstoretest.Rules() {
-		if r.Large || r.Durable && volatile {
+		slow := r.Large || r.Name == "random" && !volatile
+		if slow || r.Durable && volatile {
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {
