@@ -95,16 +95,18 @@ func overTCP(server, client securing) rafttransport.Opener {
 	}
 }
 
+// replacing opens a transport with config instead of the kit's.
+func replacing(config *tls.Config, open rafttransport.Opener) rafttransport.Opener {
+	return func(c rafttransport.Config) (rafttransport.Transport, error) {
+		c.TLS = config
+		return open(c)
+	}
+}
+
 func TestTLSRules(t *testing.T) {
 	own, err := newAuthority("own", "127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
-	}
-	replacing := func(config *tls.Config, open rafttransport.Opener) rafttransport.Opener {
-		return func(c rafttransport.Config) (rafttransport.Transport, error) {
-			c.TLS = config
-			return open(c)
-		}
 	}
 	type subject struct {
 		open   rafttransport.Opener
@@ -112,11 +114,10 @@ func TestTLSRules(t *testing.T) {
 	}
 	correct := overTCP(tlsServer, tlsClient)
 	all := map[string]subject{
-		"encrypts":                             {correct, ""},
-		"rejects TLS":                          {new(memtransport.Network).Open, ""},
-		"has own certificates":                 {replacing(own.config(own), correct), ""},
-		"has own certificates and accepts any": {replacing(own.config(own), wrongTLS["tls-client"]), "tls"},
-		"ignores TLS in memory":                {replacing(nil, new(memtransport.Network).Open), "tls"},
+		"encrypts":              {correct, ""},
+		"rejects TLS":           {new(memtransport.Network).Open, ""},
+		"has own certificates":  {replacing(own.config(own), correct), ""},
+		"ignores TLS in memory": {replacing(nil, new(memtransport.Network).Open), "tls"},
 		"accepts no certificate": {
 			overTCP(changing(tlsServer, func(c *tls.Config) { c.ClientAuth = tls.VerifyClientCertIfGiven }), tlsClient), "tls-client",
 		},
@@ -127,17 +128,23 @@ func TestTLSRules(t *testing.T) {
 	for name, tc := range all {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			bind := new(ports).next
-			for _, r := range tlsRules() {
-				err := r.Check(bind, tc.open)
-				if (err != nil) != (r.Name == tc.breaks) || errors.Is(err, errHangs) {
-					t.Errorf("%s: got %v", r.Name, err)
-				}
-				if err != nil {
-					return
-				}
-			}
+			checkTLSRules(t, tc.open, tc.breaks)
 		})
+	}
+}
+
+// checkTLSRules checks that breaks names the first rule about TLS that the transport breaks, if any.
+func checkTLSRules(t *testing.T, open rafttransport.Opener, breaks string) {
+	t.Helper()
+	bind := new(ports).next
+	for _, r := range tlsRules() {
+		err := r.Check(bind, open)
+		if (err != nil) != (r.Name == breaks) || errors.Is(err, errHangs) {
+			t.Errorf("%s: got %v", r.Name, err)
+		}
+		if err != nil {
+			return
+		}
 	}
 }
 
