@@ -71,7 +71,7 @@ func (c *Caller) forwardWrite(ctx context.Context, leader node.Peer, o mux.Opera
 	case r.Status != http.StatusOK || isRefusal(r):
 		unanswered = r.Status == http.StatusGatewayTimeout || w.Unknown != nil && isRefusal(r) && w.Unknown(r.Body)
 	case !w.Reserve(len(r.Body)) && attempt != nil:
-		r = nil // its memory is free while this waits
+		r.Body = nil // its memory is free while this waits
 		if result, ok := attempt.AwaitApplied(ctx); ok {
 			return nil, &result, nil
 		}
