@@ -122,7 +122,7 @@ func TestCredentials(t *testing.T) {
 			if _, err := c.Put(t.Context(), "k", nil); err != nil {
 				t.Fatal(err)
 			}
-			for _, err := range c.Watch(t.Context(), client.Prefix("")) {
+			for _, err := range c.Watch(t.Context(), client.Prefix(""), client.AfterRevision(0)) {
 				if err != nil {
 					t.Error(err)
 				}
@@ -206,7 +206,7 @@ func TestRateLimitedCallWaits(t *testing.T) {
 		{"read", func(ctx context.Context, c *client.Client) error { _, err := c.Get(ctx, "k"); return err }},
 		{"write", func(ctx context.Context, c *client.Client) error { _, err := c.Put(ctx, "k", nil); return err }},
 		{"watch", func(ctx context.Context, c *client.Client) error {
-			for _, err := range c.Watch(ctx, client.Prefix("")) {
+			for _, err := range c.Watch(ctx, client.Prefix(""), client.AfterRevision(0)) {
 				return err
 			}
 			return nil

@@ -29,6 +29,9 @@ func (c *Client) Backup(ctx context.Context, to io.Writer, options ...ReadOption
 
 // download writes the backup that r requests. It begins at the endpoint e, unless that is nil.
 func (c *Client) download(ctx context.Context, e *endpoint, r *call, to io.Writer) (revision uint64, err error) {
+	if r.invalid != nil {
+		return 0, r.invalid
+	}
 	r.accept = api.TypeBytes
 	end := time.Now().Add(c.timeout)
 	if r.query.Get(paramConsistency) != levelStale {

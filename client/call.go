@@ -46,7 +46,8 @@ type call struct {
 	query url.Values
 	fresh bool // it waits for the newest revision that the client has seen
 
-	byDefault bool // the caller of a read named no level
+	invalid   error // why its options are refused
+	byDefault bool  // the caller of a read named no level
 
 	refusals refusals        // of its attempts so far
 	inUse    context.Context // ends the current attempt if its node is abandoned; nil if it must stay there
@@ -118,6 +119,9 @@ const maxResponse = 256 << 20
 // do sends r until it is served, is refused or times out. If the cluster was replaced and r
 // was not served, do sends r to the new cluster, unless r is bound to the old one.
 func (c *Client) do(ctx context.Context, r *call) (response, error) {
+	if r.invalid != nil {
+		return response{}, r.invalid
+	}
 	for {
 		if r.state == nil {
 			r.state = c.state.Load()

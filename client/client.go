@@ -94,6 +94,9 @@ func New(endpoints []string, o Options) (*Client, error) {
 	if len(endpoints) == 0 {
 		return nil, errors.New("keyval: no endpoints: give the HTTP address of at least one node")
 	}
+	if err := errors.Join(checkDuration("Options.Timeout", o.Timeout), checkDuration("Options.WatchTimeout", o.WatchTimeout)); err != nil {
+		return nil, err
+	}
 	c := &Client{timeout: o.Timeout, watchTimeout: o.WatchTimeout, header: o.Header, transport: o.Transport, created: time.Now()}
 	var err error
 	var known *tls.Config

@@ -127,7 +127,7 @@ func TestWatchLeavesFrozenNode(t *testing.T) {
 			}
 		}))
 		began := time.Now()
-		for e, err := range n.client(t).Watch(t.Context(), client.Prefix("")) {
+		for e, err := range n.client(t).Watch(t.Context(), client.Prefix(""), client.AfterRevision(0)) {
 			if err != nil {
 				t.Fatal(err)
 			}

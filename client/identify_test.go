@@ -79,7 +79,7 @@ func TestNewClientRefusesWipedNode(t *testing.T) {
 			refused(c.Get(ctx, "k"))
 			refused(c.GrantLease(ctx, time.Minute))
 			refused(c.Backup(ctx, io.Discard))
-			for e, err := range c.Watch(ctx, client.Key("k")) {
+			for e, err := range c.Watch(ctx, client.Key("k"), client.AfterRevision(0)) {
 				refused(e, err)
 			}
 			n.set("a", old)

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -30,7 +31,8 @@ type Written struct {
 	Deleted uint64
 }
 
-// Get reads a key. It returns [ErrNotFound] if the key does not exist.
+// Get reads a key. If the key does not exist, it returns [ErrNotFound], and a Value with only the
+// Revision.
 func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Value, error) {
 	path, err := keyPath(key)
 	if err != nil {
@@ -39,6 +41,9 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Va
 	read := c.read(path, url.Values{}, options)
 	read.accept = api.TypeBytes
 	a, err := c.do(ctx, read)
+	if missing, ok := errors.AsType[*Error](err); ok && errors.Is(err, ErrNotFound) {
+		return Value{Revision: missing.Revision}, err
+	}
 	if err != nil {
 		return Value{}, err
 	}
@@ -176,16 +181,20 @@ func (c *Client) Count(ctx context.Context, r Range, options ...ReadOption) (cou
 	if err := r.check(); err != nil {
 		return 0, 0, err
 	}
-	q := r.query()
-	q.Set("count_only", "true")
 	var counted api.Keys
-	if err := c.doJSON(ctx, c.read("/keys", q, options), &counted); err != nil {
+	if err := c.doJSON(ctx, c.countCall(r, options...), &counted); err != nil {
 		return 0, 0, err
 	}
 	if counted.Count == nil {
 		return 0, 0, errUnreadable
 	}
 	return *counted.Count, counted.Revision, nil
+}
+
+func (c *Client) countCall(r Range, options ...ReadOption) *call {
+	q := r.query()
+	q.Set("count_only", "true")
+	return c.read("/keys", q, options)
 }
 
 // linearizableQuery lets a read see the client's own changes to data that has no revision.
@@ -207,7 +216,22 @@ func keyPath(key string) (string, error) {
 	if key == "" {
 		return "", errEmptyKey
 	}
-	return "/key/" + url.PathEscape(key), nil
+	// Some proxies refuse %2F. Others merge slashes or resolve dots, so it is needed next to those.
+	segments := strings.Split(key, "/")
+	isSpecial := func(i int) bool {
+		return segments[i] == "." || segments[i] == ".." || segments[i] == "" && i < len(segments)-1
+	}
+	var path strings.Builder
+	path.WriteString("/key")
+	for i, segment := range segments {
+		if i > 0 && (isSpecial(i-1) || isSpecial(i)) {
+			path.WriteString("%2F")
+		} else {
+			path.WriteByte('/')
+		}
+		path.WriteString(url.PathEscape(segment))
+	}
+	return path.String(), nil
 }
 
 // Range selects keys. Keys are ordered bytewise.

@@ -45,6 +45,9 @@ func (c *Client) GrantLease(ctx context.Context, ttl time.Duration) (*Lease, err
 	if ttl <= 0 {
 		return nil, fmt.Errorf("keyval: a lease cannot last %v: give at least a second", ttl)
 	}
+	if err := checkDuration("the TTL of a lease", ttl); err != nil {
+		return nil, err
+	}
 	body, err := json.Marshal(api.LeaseRequest{TTL: uint64((ttl + time.Second - 1) / time.Second)})
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -15,6 +16,7 @@ type ReadOption func(query url.Values)
 const (
 	paramConsistency = "consistency"
 	paramMinRevision = "min_revision"
+	paramMaxStale    = "max_stale"
 	paramRevision    = "rev"
 
 	levelStale = "stale"
@@ -44,7 +46,7 @@ func Stale(maxAge time.Duration) ReadOption {
 	return func(q url.Values) {
 		q.Set(paramConsistency, levelStale)
 		if maxAge > 0 {
-			q.Set("max_stale", maxAge.String())
+			q.Set(paramMaxStale, maxAge.String())
 		}
 	}
 }
@@ -83,6 +85,10 @@ func (c *Client) read(path string, q url.Values, options []ReadOption) *call {
 		o(q)
 	}
 	r := &call{method: http.MethodGet, state: c.state.Load(), base: path, query: q}
+	if q.Has(paramMaxStale) {
+		maxAge, _ := time.ParseDuration(q.Get(paramMaxStale)) // Stale has formatted it
+		r.invalid = checkDuration("the age of a stale read", maxAge)
+	}
 	r.bound = q.Has(paramMinRevision) || q.Has(paramRevision) || namesRevision(q)
 	level := q.Get(paramConsistency)
 	switch {
@@ -96,6 +102,14 @@ func (c *Client) read(path string, q url.Values, options []ReadOption) *call {
 	r.minRevision = parseRevision(q.Get(paramMinRevision))
 	r.buildPath()
 	return r
+}
+
+// checkDuration refuses a duration that was probably meant as seconds.
+func checkDuration(what string, d time.Duration) error {
+	if 0 < d && d < time.Millisecond {
+		return fmt.Errorf("keyval: %s is %v: a time.Duration counts nanoseconds, so write %d*time.Second for seconds", what, d, int64(d))
+	}
+	return nil
 }
 
 // buildPath sets the path of a read from its base and query.
@@ -152,7 +166,10 @@ func IfPresent() Condition {
 }
 
 // IfUnchanged requires that the key was last written at modRevision, the ModRevision of an
-// earlier read.
+// earlier read. That of a missing key is 0, which requires that it is still missing.
 func IfUnchanged(modRevision uint64) Condition {
+	if modRevision == 0 {
+		return IfAbsent()
+	}
 	return func(h http.Header) { h.Set("If-Match", strconv.Quote(strconv.FormatUint(modRevision, 10))) }
 }

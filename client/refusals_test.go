@@ -32,7 +32,7 @@ func TestErrorHasReasonOfLiveNode(t *testing.T) {
 			return err
 		},
 		"watch": func(ctx context.Context, c *client.Client) (err error) {
-			for _, err = range c.Watch(ctx, client.Key("k")) {
+			for _, err = range c.Watch(ctx, client.Key("k"), client.AfterRevision(0)) {
 				break
 			}
 			return err

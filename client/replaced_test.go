@@ -200,7 +200,7 @@ func TestWatchedClusterIsReplaced(t *testing.T) {
 			c := n.client(t)
 			var events int
 			var errs []error
-			for _, err := range c.Watch(t.Context(), client.Key("k")) {
+			for _, err := range c.Watch(t.Context(), client.Key("k"), client.AfterRevision(0)) {
 				if err != nil {
 					errs = append(errs, err)
 					continue
@@ -216,7 +216,7 @@ func TestWatchedClusterIsReplaced(t *testing.T) {
 			}
 			n.set("a", of("newer", 1, true, streams(event("1", "k"))))
 			n.set("b", nil)
-			for e, err := range c.Watch(t.Context(), client.Key("k")) {
+			for e, err := range c.Watch(t.Context(), client.Key("k"), client.AfterRevision(0)) {
 				if err != nil || e.ID != "1" {
 					t.Errorf("%s: the next watch: got %+v, %v", name, e, err)
 				}

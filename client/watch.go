@@ -3,11 +3,13 @@ package client
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -37,9 +39,10 @@ func AfterEvent(id string) WatchOption {
 }
 
 // Watch yields the changes in r in order, without gaps or duplicates, until ctx ends. Without
-// an option, it starts at the serving node's revision when iteration begins. It reconnects
-// automatically, to another node if necessary, and keeps trying while no node is reachable, up
-// to [Options.WatchTimeout].
+// an option, those are the changes after Watch has returned: it makes one linearizable read, within
+// [Options.Timeout], and the sequence yields any error of that. The watch connects when it is
+// iterated. It reconnects automatically, to another node if necessary, and keeps trying while no
+// node is reachable, up to [Options.WatchTimeout].
 //
 // An error ends the sequence. It is the context's error, [ErrUnavailable], or [ErrCompacted]
 // if the cluster no longer has all changes since the last event. In that case, list the keys
@@ -47,15 +50,24 @@ func AfterEvent(id string) WatchOption {
 // the cluster was replaced or restored, and some of the events delivered may never have
 // happened in it.
 func (c *Client) Watch(ctx context.Context, r Range, options ...WatchOption) iter.Seq2[api.Event, error] {
+	query, err := r.query(), r.check()
+	for _, o := range options {
+		o(query)
+	}
+	var state *clusterState // in which the revision was read; nil if the caller gave it
+	if err == nil && !query.Has(paramSince) {
+		var now api.Keys
+		read := c.countCall(r, Linearizable())
+		err = c.doJSON(ctx, read, &now)
+		state = read.state
+		AfterRevision(now.Revision)(query)
+	}
 	return func(yield func(api.Event, error) bool) {
-		if err := r.check(); err != nil {
+		if err != nil {
 			yield(api.Event{}, err)
 			return
 		}
-		w := &watch{client: c, state: c.state.Load(), query: r.query(), yield: yield}
-		for _, o := range options {
-			o(w.query)
-		}
+		w := &watch{client: c, state: cmp.Or(state, c.state.Load()), query: maps.Clone(query), yield: yield}
 		if err := w.run(ctx); !w.stopped {
 			yield(api.Event{}, err)
 		}
@@ -112,9 +124,6 @@ func (w *watch) run(ctx context.Context) error {
 		}
 		err = c.checkReplaced(trying, r, err)
 		switch {
-		case errors.Is(err, ErrReplaced) && !w.query.Has(paramSince): // nothing was delivered yet
-			w.state = c.state.Load()
-			continue
 		case kindOf(err) == permanent:
 			return err
 		case trying.Err() != nil:

@@ -24,8 +24,8 @@ func event(id, key string) string {
 func TestWatchResumes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		streams := []struct{ since, text string }{
-			{"", "id: 2\nevent: progress\ndata: {\"revision\":2}\n\n"}, // then silence
-			{"2", event("3.1", "a") + event("3.2", "b")[:30]},          // truncated
+			{"0", "id: 2\nevent: progress\ndata: {\"revision\":2}\n\n"}, // then silence
+			{"2", event("3.1", "a") + event("3.2", "b")[:30]},           // truncated
 			{"3.1", event("3", "b") + "event: error\ndata: {\"status\":503,\"code\":\"shutting_down\"}\n\n"},
 			{"3", ": a comment\n\nid: 9\nevent: later\ndata: ?\n\n" + event("10", "c")},
 			{"10", "event: error\ndata: {\"status\":410,\"code\":\"compacted\",\"oldest_revision\":50}\n\n"},
@@ -47,7 +47,7 @@ func TestWatchResumes(t *testing.T) {
 		}
 		var keys []string
 		var last error
-		for e, err := range n.client(t).Watch(t.Context(), client.Prefix("p")) {
+		for e, err := range n.client(t).Watch(t.Context(), client.Prefix("p"), client.AfterRevision(0)) {
 			if last = err; err == nil {
 				keys = append(keys, e.Key)
 			}
@@ -75,7 +75,7 @@ func TestReadIsNotOlderThanEvent(t *testing.T) {
 			says("3", api.KeyValue{Key: "k"})(w, r)
 		})}}
 		c := n.client(t)
-		for _, err := range c.Watch(t.Context(), client.Key("k")) {
+		for _, err := range c.Watch(t.Context(), client.Key("k"), client.AfterRevision(0)) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -128,7 +128,7 @@ func TestWatchTimeout(t *testing.T) {
 			}
 			began, silent := time.Now(), time.Duration(0)
 			var ends []error
-			for _, err := range c.Watch(t.Context(), client.Key("k")) {
+			for _, err := range c.Watch(t.Context(), client.Key("k"), client.AfterRevision(0)) {
 				if err == nil {
 					n.set("a", nil)           // the stream breaks
 					silent = 45 * time.Second // until the client considers it dead
@@ -155,7 +155,7 @@ func TestOnInterruption(t *testing.T) {
 			}
 		})
 		events := 0
-		for _, err := range n.client(t).Watch(ctx, client.Key("k")) {
+		for _, err := range n.client(t).Watch(ctx, client.Key("k"), client.AfterRevision(0)) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -199,7 +199,7 @@ func TestInterruptionNamesRejectedCertificate(t *testing.T) {
 		}
 		defer c.Close()
 		var told []error
-		for _, err := range c.Watch(client.OnInterruption(t.Context(), func(why error) { told = append(told, why) }), client.Key("k")) {
+		for _, err := range c.Watch(client.OnInterruption(t.Context(), func(why error) { told = append(told, why) }), client.Key("k"), client.AfterRevision(0)) {
 			if !errors.Is(err, client.ErrUnavailable) {
 				t.Errorf("got %v, want %v", err, client.ErrUnavailable)
 			}

@@ -15,6 +15,7 @@ import (
 // Update reads a key, stores what change returns for its value, and returns the stored value. If
 // another client writes the key in between, Update starts over, until ctx ends. So change may run
 // several times, and should have no side effects. It may modify old. A key keeps its lease.
+// The calls of one client take turns for each key, so change must not update the same key.
 //
 // If change returns an error, Update returns it. After any error the key is unchanged, unless the
 // error matches [client.ErrUnknownOutcome]: then the change was applied once or not at all, or may
@@ -23,6 +24,11 @@ import (
 // The restore of another cluster's backup can give the key another value with the same revision.
 // Update detects that too, unless the old and the new value together exceed 512 KiB.
 func Update(ctx context.Context, c *client.Client, key string, change func(old []byte, exists bool) ([]byte, error)) (client.Value, error) {
+	end, err := updates.take(ctx, clientKey{c, key})
+	if err != nil {
+		return client.Value{}, err
+	}
+	defer end()
 	for backoff := time.Millisecond; ; backoff = min(2*backoff, 250*time.Millisecond) {
 		attempt := onecluster.Context(ctx)
 		old, exists, err := readKey(attempt, c, key)
@@ -55,7 +61,6 @@ func swap(ctx context.Context, c *client.Client, key string, old api.KeyValue, v
 	options := []client.PutOption{client.IfUnchanged(old.ModRevision)}
 	switch {
 	case old.Key == "":
-		options[0] = client.IfAbsent()
 	case len(old.Value)+len(value) <= maxCompared:
 		put := client.OpPut(key, value)
 		put.Lease = old.Lease

@@ -1,10 +1,12 @@
 package recipes_test
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -151,5 +153,41 @@ func TestUpdateStopsAtUnknownOutcome(t *testing.T) {
 			t.Errorf("got %v, want %v", err, client.ErrUnknownOutcome)
 		}
 		wantValue(t, c, "+")
+	})
+}
+
+func TestUpdatesOfOneClientTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connect(t, fake.New())
+		var attempts atomic.Int32
+		update := func(ctx context.Context, key string) error {
+			_, err := recipes.Update(ctx, c, key, func(old []byte, _ bool) ([]byte, error) {
+				attempts.Add(1)
+				time.Sleep(time.Second)
+				return append(old, '+'), nil
+			})
+			return err
+		}
+		var writers sync.WaitGroup
+		for range 10 {
+			writers.Go(func() {
+				if err := update(t.Context(), "k"); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		synctest.Wait()
+		soon, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+		defer cancel()
+		if err := update(soon, "other"); err != nil {
+			t.Errorf("another key: %v", err)
+		}
+		if err := update(soon, "k"); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, client.ErrUnavailable) {
+			t.Errorf("a caller that gave up waiting got %v, want its deadline", err)
+		}
+		writers.Wait()
+		if wantValue(t, c, "++++++++++"); attempts.Load() != 11 {
+			t.Errorf("11 updates took %d attempts", attempts.Load())
+		}
 	})
 }
