@@ -70,14 +70,14 @@ func TestMemberIgnoresSettingsOfFirstStart(t *testing.T) {
 	}
 	late.awaitReason(o.dir, "waiting for a certificate")
 	kill9(late)
-	late.refusesToStart(2, []string{"deleted.token"}, "-join-token-file=deleted.token")
+	late.refusesToStart(2, []string{"-join-token-file", "no such file"}, "-join-token-file=deleted.token")
 }
 
 func TestOpenMemberDoesNotIgnoreBadToken(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "").found()
 	kill9(n)
-	n.refusesToStart(2, []string{"deleted.token"}, "-join-token-file=deleted.token")
+	n.refusesToStart(2, []string{"-join-token-file", "no such file"}, "-join-token-file=deleted.token")
 }
 
 func TestRestartAfterSecureOff(t *testing.T) {
