@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -90,6 +91,15 @@ func TestDemo(t *testing.T) {
 	p.picture("demo node menu")
 	p.press("Enter", 13)
 	p.until("another leads", leader+"?.querySelector('.id').textContent !== old && "+leader)
+	p.eval("window.cut = " + leader + "; cut.focus()")
+	p.press("Enter", 13)
+	p.until("the leader can be isolated", "document.querySelector('#node-menu [aria-label^=Isolate]').checkVisibility()")
+	p.eval("document.querySelector('#node-menu [aria-label^=Isolate]').click()")
+	p.until("it is a candidate", "cut.matches('.candidate')")
+	if got := p.eval("cut.textContent").(string); !strings.Contains(got, "in the pre-vote") {
+		t.Errorf("the former leader shows %q, want that it is in the pre-vote", got)
+	}
+	p.picture("demo pre-vote")
 	p.click("Pause")
 	p.click("Back")
 	p.sees("s ago.")

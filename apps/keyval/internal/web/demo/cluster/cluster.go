@@ -317,11 +317,22 @@ func (c *Cluster) poll() {
 	c.pollMu.Lock()
 	defer c.pollMu.Unlock()
 	for _, m := range c.all() {
-		if now := m.state(); !reflect.DeepEqual(now, m.shown) {
+		now := m.state()
+		if now.PreVote = inPreVote(m.shown, now); !reflect.DeepEqual(now, m.shown) {
 			m.shown = now
 			c.record.Add(now)
 		}
 	}
+}
+
+// inPreVote reports whether a node is a candidate that has not voted for itself since it became one. A
+// former leader still has the vote with which it won.
+func inPreVote(was, is recording.Node) bool {
+	if is.Role != "candidate" {
+		return false
+	}
+	oldVote := was.Term == is.Term && was.Vote == is.Vote && (was.Role != "candidate" || was.PreVote)
+	return is.Vote != is.ID || oldVote
 }
 
 // heardLeader notes that a node has acknowledged a leader's request, or voted.

@@ -3,7 +3,7 @@
 // again. A picture shares its unchanged parts with the previous one.
 
 /** @typedef {{key: string, value: string}} KeyValue */
-/** @typedef {{id: string, up: boolean, role: string, term: number, vote: string, leader: string, commit: number, applied: number, snapshot: number, slow_disk: boolean, heard: number, keys: KeyValue[] | null}} Node */
+/** @typedef {{id: string, up: boolean, role: string, term: number, vote: string, pre_vote: boolean, leader: string, commit: number, applied: number, snapshot: number, slow_disk: boolean, heard: number, keys: KeyValue[] | null}} Node */
 /** @typedef {{index: number, term: number, kind: string, text: string}} Entry */
 /** @typedef {{node: string, first: number, from: number, entries: Entry[] | null}} Log */
 /** @typedef {{from: string, to: string}} Cut */

@@ -127,9 +127,8 @@ export class Stage {
     set(d.group, { class: `node ${role}${focus ? ' focus' : ''}` })
     d.term.textContent = `term ${n.term}`
     d.role.textContent = `${role}${n.slow_disk ? ', slow disk' : ''}`
-    // A candidate votes for itself only after the pre-vote. Until then, its vote is from the last election.
     const vote = n.vote ? `voted for ${n.vote === n.id ? 'itself' : n.vote}` : ''
-    d.vote.textContent = !n.up ? '' : role === 'candidate' && n.vote !== n.id ? 'in the pre-vote' : vote
+    d.vote.textContent = !n.up ? '' : n.pre_vote ? 'in the pre-vote' : vote
   }
 
   /** The ring shows the rest of a follower's election timeout.

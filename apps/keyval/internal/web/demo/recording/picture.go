@@ -28,8 +28,9 @@ type Node struct {
 	Up       bool       `json:"up"`
 	Role     string     `json:"role"` // leader, follower or candidate
 	Term     uint64     `json:"term"`
-	Vote     string     `json:"vote"`   // whom it voted for in that term
-	Leader   string     `json:"leader"` // whom it follows
+	Vote     string     `json:"vote"`     // whom it voted for in that term
+	PreVote  bool       `json:"pre_vote"` // it is a candidate that has not started an election yet
+	Leader   string     `json:"leader"`   // whom it follows
 	Commit   uint64     `json:"commit"`
 	Applied  uint64     `json:"applied"`
 	Snapshot uint64     `json:"snapshot"` // last entry that its newest snapshot covers
