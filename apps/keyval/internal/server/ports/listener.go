@@ -353,7 +353,8 @@ func httpsRequired(host string) *api.Problem {
 const htmlType = "text/html; charset=utf-8"
 
 // httpsPage returns the error for a browser that has opened r over plain HTTP, or nil for other clients. It
-// has a link, because a redirect would loop behind a proxy that still forwards plain HTTP.
+// has a link, because a redirect would loop behind a proxy that still forwards plain HTTP. Only the browser
+// knows the fragment, in which the web page has its view and key.
 func httpsPage(r *http.Request) []byte {
 	if !strings.Contains(r.Header.Get("Accept"), "text/html") || !plainHost().MatchString(r.Host) {
 		return nil
@@ -368,6 +369,11 @@ func httpsPage(r *http.Request) []byte {
 <p>Continue at <a href="%[1]s">%[1]s</a>.</p>
 <p>If your browser warns about the certificate, import the cluster's CA. That is usually <code>security/ca.crt</code>, in a node's data directory.</p>
 </main>
+<script>
+const link = document.querySelector('a')
+onhashchange = () => { link.hash = location.hash; link.textContent = link.href }
+onhashchange()
+</script>
 `, html.EscapeString(secure.String()))
 }
 

@@ -49,7 +49,7 @@ func TestFiles(t *testing.T) {
 
 // The content security policy blocks inline code and other origins, so the assets must use neither.
 func TestAssets(t *testing.T) {
-	const most = 270_000
+	const most = 285_000
 	size := 0
 	err := fs.WalkDir(Assets(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

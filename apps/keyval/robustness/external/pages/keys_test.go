@@ -375,9 +375,9 @@ func TestWatchResumes(t *testing.T) {
 	p.eval("window.online = fetch; window.fetch = () => Promise.reject(new TypeError('offline')); 0")
 	c.Kill(0)
 	p.sees("The node is not responding. Reconnecting")
-	for reason, response := range map[string]string{ // the two ways in which a node refuses a watch for now
-		"No leader. Reconnecting": `'event: error\ndata: {"detail":"no leader"}\n\n'`,
-		"Too busy. Reconnecting":  `'{"detail":"too busy"}', {status: 503}`,
+	for reason, response := range map[string]string{ // the ways in which a node refuses a watch for now
+		"No leader. Reconnecting": `'{"detail":"no leader"}', {status: 503}`,
+		"Too many. Reconnecting":  `'{"detail":"too many"}', {status: 429}`,
 	} {
 		p.eval("window.fetch = (url) => url.pathname === '/watch' ? Promise.resolve(new Response(" + response + ")) : Promise.reject(new TypeError('offline')); 0")
 		p.sees(reason)

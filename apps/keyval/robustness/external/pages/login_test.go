@@ -235,7 +235,7 @@ func addAnna(t *testing.T, asRoot func(args ...string) string) {
 }
 
 func TestTypedTextOutlastsTheLogin(t *testing.T) {
-	address, _, asRoot := startSecured(t)
+	address, rootToken, asRoot := startSecured(t)
 	addAnna(t, asRoot)
 	asRoot("put", "motd", "hello")
 	p := open(t, address+"/ui/#/keys/?key=motd")
@@ -250,6 +250,28 @@ func TestTypedTextOutlastsTheLogin(t *testing.T) {
 	p.until("the dialog is closed", "!document.querySelector('dialog')")
 	if got := strings.TrimSpace(asRoot("get", "motd")); got != "typed" {
 		t.Errorf("got %q, want what was typed", got)
+	}
+
+	// Another user never sees the text, whether they log in in this tab or in another.
+	token, err := os.ReadFile(rootToken)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := open(t, address+"/ui/#/leases")
+	for _, at := range []*tab{p, other} {
+		p.click("Edit")
+		p.enter("dialog textarea", "a draft")
+		other.click("Log out")
+		p.sees("Log in again to save your changes.")
+		other.sees("Password or token")
+		at.logIn("", strings.TrimSpace(string(token)))
+		p.until("root sees the key", "document.querySelector('#self').innerText.includes('root') && document.querySelector('.content')")
+		if p.eval("import('./dialog.js').then((d) => d.hasUnsavedInput() || Boolean(document.querySelector('dialog')))") != false {
+			t.Fatal("the next user has the draft")
+		}
+		p.click("Log out")
+		other.sees("Password or token")
+		p.logIn("anna", "correct horse")
 	}
 }
 
@@ -280,7 +302,8 @@ func TestPlainHTTPLinksToHTTPS(t *testing.T) {
 		t.Fatal(err)
 	}
 	secure := strings.Replace(plain, "http://", "https://", 1)
-	for _, path := range []string{"/ui/", "/"} {
+	for _, path := range []string{"/ui/", "/ui/#/cluster", "/#/keys/?key=motd"} {
+		do(p, chromedp.Navigate("about:blank")) // a new fragment alone loads nothing
 		do(p, chromedp.Navigate(plain+path))
 		p.sees("This node requires HTTPS")
 		p.checkAccess("the link to HTTPS")
@@ -288,6 +311,9 @@ func TestPlainHTTPLinksToHTTPS(t *testing.T) {
 	}
 	do(p, chromedp.Navigate(p.eval("document.querySelector('a').href").(string)))
 	p.sees("Password or token")
+	if got := p.eval("location.hash"); got != "#/keys/?key=motd" {
+		t.Errorf("the link leads to %q, want the key", got)
+	}
 }
 
 // A login at a follower serves reloads, other tabs, writes, watches and downloads. Other ports of the host

@@ -45,6 +45,9 @@ export function loginKey() {
   }
 }
 
+/** @param {() => void} changed is called when another tab has logged in or out */
+export const onLoginElsewhere = (changed) => addEventListener('storage', (event) => { if (event.key === keyName) changed() })
+
 /** @param {string} key '' deletes it */
 export function storeLoginKey(key) {
   unstoredKey = ''

@@ -17,6 +17,7 @@ import { count, number, time } from './text.js'
  * @typedef {{entries: import('./store.js').Entry[], more: boolean, total: number, scanned: number, revision: number}} Listing
  * @typedef {Map<Bytes, import('./previews.js').Preview>} Previews
  * @typedef {{changes: import('./history.js').Change[], note: string}} Deleted the deletions of keys that no longer exist
+ * @typedef {{q: Query, listing?: Listing, previews: Previews, deleted?: Deleted, top: number}} Place what the list shows, and how far it is scrolled
  */
 
 /**
@@ -133,22 +134,29 @@ export function keyList(panel) {
      * @param {Bytes} prefix
      * @param {Bytes | null} key the selected key
      * @param {Bytes} find
+     * @param {Place} [place] an earlier one of this list, which is shown until the list has been read again
      */
-    go(prefix, key, find) {
+    go(prefix, key, find, place) {
       const deselected = selected !== null && key === null
       selected = key
-      if (q.pages === 0 || prefix !== q.prefix || find !== q.find) {
-        listing = failure = undefined
-        deleted &&= searching
+      const moved = q.pages === 0 || prefix !== q.prefix || find !== q.find
+      if (moved) {
+        failure = undefined
+        listing = place?.listing
+        previews = place?.previews ?? previews
+        deleted = place ? place.deleted : deleted && searching
         if (document.activeElement !== prefixInput) prefixInput.value = toText(prefix) ?? name(prefix)
         if (document.activeElement !== findInput) findInput.value = toText(find) ?? name(find)
         newKey.hidden = writableIn(prefix).length === 0
-        void restart({ prefix, find, pages: 1 })
+        void restart({ prefix, find, pages: place?.q.pages ?? 1 })
       } else if (deselected) {
         void restart(q) // for the previews
       }
       draw()
+      if (moved || place) results.scrollTop = place?.top ?? 0
     },
+    /** @returns {Place} */
+    place: () => ({ q, listing, previews, deleted, top: results.scrollTop }),
     close: () => stop.abort(),
   }
 }
@@ -225,9 +233,9 @@ const fold = (bytes) => (/[\x80-\xff]/.test(bytes) ? toText(bytes) ?? bytes : by
  */
 async function waitUntilStale(q, listing, signal) {
   const ranges = readableIn(q.prefix)
-  // A watch per range could use up the browser's connections, so several ranges are polled.
+  // A user may have any number of ranges, so several are listed again instead of watched.
   if (ranges.length !== 1) await sleep(2000, signal)
-  else while (!signal.aborted && !(await waitForChange(query(ranges[0]), listing.revision, signal)));
+  else await waitForChange(query(ranges[0]), listing.revision, signal)
   await sleep(1000 + listing.scanned / 5, signal)
 }
 

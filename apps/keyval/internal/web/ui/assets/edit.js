@@ -7,6 +7,7 @@ import { announce, el } from './dom.js'
 import { syntaxError } from './json.js'
 import { merge } from './merge.js'
 import { replace } from './store.js'
+import { undoNote } from './undo.js'
 
 /** @typedef {import('./store.js').Item} Item */
 /** @typedef {import('./bytes.js').Bytes} Bytes */
@@ -137,26 +138,26 @@ export function edit({ item, prefix = '', done }) {
 /**
  * Reverts a key to an earlier value.
  * @param {Bytes} key
- * @param {number} revision the current revision of the key; 0 if it is deleted
+ * @param {Item | undefined} current undefined if the key is deleted
  * @param {Item} old
  */
-export function revertTo(key, revision, old) {
+export function revertTo(key, current, old) {
   const message = messageField()
-  openDialog(`Revert to revision ${old.revision}?`, () => ({
+  openDialog(`Revert to revision ${old.revision}?`, ({ closed }) => ({
     action: 'Revert',
-    body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision. The current value stays in the history.'),
+    body: [el('p', null, el('code', null, name(key)), ' will get the value of that revision.'), current && undoNote(current, old.value, closed),
       el('p', null, 'If the key has a lease now, it keeps that lease, and still expires with it.'), message.field],
-    submit: () => ifUnchanged(replace(key, revision, old.value, message.text() || `revert to r${old.revision}`)),
+    submit: () => ifUnchanged(replace(key, current?.revision ?? 0, old.value, message.text() || `revert to r${old.revision}`)),
   }))
 }
 
 /** @param {Item} item */
 export function remove(item) {
   const message = messageField()
-  openDialog('Delete this key?', () => ({
+  openDialog('Delete this key?', ({ closed }) => ({
     action: 'Delete',
     danger: true,
-    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted. You can revert that while the history has its value.'), message.field],
+    body: [el('p', null, el('code', null, name(item.key)), ' will be deleted.'), undoNote(item, null, closed), message.field],
     submit: () => ifUnchanged(replace(item.key, item.revision, null, message.text())),
   }))
 }

@@ -1,61 +1,66 @@
 // @ts-check
-// Server-Sent Events over fetch. An EventSource cannot send the key of a login.
-import { sleep, Problem, send } from './api.js'
+// Polls for changes of keys.
+import { call, Problem, sleep } from './api.js'
 
-/** @typedef {{type: string, id: string, data: string}} Message */
+/** @typedef {{events: any[], revision: number, next: string}} Events */
+/** @typedef {{type: 'events' | 'reset', response: Events} | {type: 'disconnect', reason: string}} Message */
 
-const reconnectAfter = 1000 // ms
+// Over HTTP/1.1, all tabs of a browser share six connections to a node. Requests that wait for changes
+// would take them all, and block every other request. So only a multiplexed connection waits.
+const [loaded] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType('navigation'))
+const multiplexed = /^h[23]/.test(loaded?.nextHopProtocol ?? '')
+
+const idleInterval = 1000 // ms between polls that fail, or that neither wait nor find anything
+const busyInterval = 100
 
 /**
- * Delivers the events of a stream until the signal aborts it. When the stream ends it delivers a message of
- * type disconnect, whose data is the node's reason if it gave one, and resumes after the last event.
- * It throws a Problem if the node refuses the request.
- * @param {string} path with its query
+ * Returns the changes after a position. If there are none, it returns only after a while.
+ * @param {string} keys the query that selects the keys
+ * @param {number | string} since '' means now
  * @param {AbortSignal} signal
- * @param {(message: Message) => void} deliver
+ * @param {boolean} [wait] false returns at once
+ * @returns {Promise<Events>}
  */
-export async function follow(path, signal, deliver) {
-  let id = ''
-  while (!signal.aborted) {
-    let reason = ''
-    try {
-      const response = await send(path, { signal, headers: { Accept: 'text/event-stream', ...(id && { 'Last-Event-ID': id }) } })
-      for await (const message of messages(response)) {
-        if (signal.aborted) return
-        id = message.id || id
-        if (message.type === 'error') reason = new Problem(JSON.parse(message.data)).message
-        else deliver(message)
-      }
-    } catch (err) {
-      if (err instanceof Problem && err.status < 500 && !signal.aborted) throw err
-      if (err instanceof Problem) reason = err.message
-    }
-    if (signal.aborted) return
-    deliver({ type: 'disconnect', id, data: reason })
-    await sleep(reconnectAfter, signal)
-  }
+export async function poll(keys, since, signal, wait = true) {
+  const path = `/watch?${keys}${since === '' ? '' : `&since=${since}`}`
+  if (wait && multiplexed) return call(`${path}&wait=25s`, { signal, timeout: 45_000 })
+  const response = await call(`${path}&wait=1ms`, { signal })
+  if (wait && response.events.length === 0) await sleep(idleInterval, signal)
+  return response
 }
 
 /**
- * Parses a stream as nodes write it: lines end with a line feed, and an event has one line of data.
- * @param {Response} response
- * @returns {AsyncGenerator<Message>}
+ * Delivers changes in order until the signal aborts. After a failure, it delivers a disconnect and resumes where it
+ * was. The first response after missed changes is a reset. It throws a Problem if the node refuses the watch for good.
+ * @param {string} keys the query that selects the keys
+ * @param {AbortSignal} signal
+ * @param {(message: Message) => void} deliver
  */
-async function* messages(response) {
-  if (!response.body) return
-  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader()
-  let rest = ''
-  try {
-    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-      const blocks = (rest + chunk.value).split('\n\n')
-      rest = blocks.pop() ?? ''
-      for (const block of blocks) {
-        const lines = block.split('\n')
-        const field = (/** @type {string} */ name) => lines.find((line) => line.startsWith(`${name}: `))?.slice(name.length + 2) ?? ''
-        if (field('data')) yield { type: field('event'), id: field('id'), data: field('data') }
+export async function follow(keys, signal, deliver) {
+  let since = ''
+  let missed = false
+  let connected = false
+  while (!signal.aborted) {
+    try {
+      const response = await poll(keys, since, signal, connected)
+      if (signal.aborted) return
+      deliver({ type: missed ? 'reset' : 'events', response })
+      since = response.next
+      missed = false
+      connected = true
+      await sleep(busyInterval, signal)
+    } catch (err) {
+      if (signal.aborted) return
+      if (!(err instanceof Problem)) throw err
+      connected = false
+      if (err.status === 410 && since) {
+        since = ''
+        missed = true
+        continue
       }
+      if (err.status >= 400 && err.status < 500 && err.status !== 429) throw err
+      deliver({ type: 'disconnect', reason: err.message })
+      await sleep(idleInterval, signal)
     }
-  } finally {
-    await reader.cancel()
   }
 }

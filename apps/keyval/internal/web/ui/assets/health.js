@@ -13,7 +13,7 @@ import { sentence, time } from './text.js'
  * @typedef {{state_bytes: number, quota_bytes: number, history_bytes: number, log_bytes: number, snapshot_bytes: number,
  *   free_bytes?: number}} Usage
  * @typedef {{leader: string, term: number, since: string}} Leadership
- * @typedef {{name: string, started: string, from?: string, to?: string, last_gap?: string, verified?: string, verify_error?: string}} Archive
+ * @typedef {{name: string, started: string, from?: string, to?: string, last_gap?: string, error?: string, verified?: string, verify_error?: string}} Archive
  * @typedef {{node: {id: string, state: string}, leader: {id: string} | null, term: number, commit_index: number, applied_index: number,
  *   revision: number, keys: number, log_store: string, version: string, uptime_seconds: number, leaderships?: Leadership[],
  *   caught_up: boolean, shadow?: Shadow, usage?: Usage, archives?: Archive[]}} Status
@@ -25,12 +25,44 @@ import { sentence, time } from './text.js'
 
 /**
  * @typedef {{grade: 'good' | 'warn' | 'bad', title: string, text?: string, tryOthers?: boolean}} Verdict
- * @typedef {{verdict: Verdict, last?: Overview, before?: Overview, failure?: unknown}} Health last and before are the two
- *   most recent overviews, and failure is set if the last poll failed
+ * @typedef {{verdict: Verdict, last?: Overview, before?: Overview, failure?: unknown, removed?: boolean}} Health last and before
+ *   are the two most recent overviews, and failure is set if the last poll failed, or the page's node was removed
  */
 
 const pollInterval = 2000
 const hiddenPollInterval = 10_000 // the title of a background tab is still visible
+
+// A removed node exits, often before it can tell a page why. So the tab that removes a member tells all tabs.
+const removals = 'keyval-removals'
+
+/** @param {string} id a member that was just removed */
+export function noteRemoval(id) {
+  const channel = new BroadcastChannel(removals)
+  channel.postMessage(id)
+  channel.close()
+}
+
+/** @param {Overview} o */
+const isMember = (o) => o.cluster.members.some((m) => m.id === o.node_id)
+
+/**
+ * Reports whether an overview is from a node that still runs after its removal, and so knows nothing of the cluster.
+ * @param {Overview} o
+ * @param {{id: string, at: number}} removal at is by performance.now
+ */
+function isLeaving(o, { id, at }) {
+  const uptime = o.members.find((m) => m.id === id)?.status?.uptime_seconds ?? Infinity
+  return o.node_id === id && (!isMember(o) || 1000 * (uptime + 1) > performance.now() - at)
+}
+
+/**
+ * @param {Overview} last
+ * @returns {Health}
+ */
+const removedHealth = (last) => ({
+  verdict: { grade: 'warn', title: `${last.node_id} was removed from the cluster`, text: 'That node served this page, which is therefore no longer updated.', tryOthers: true },
+  last, failure: new Error(`${last.node_id} was removed`), removed: true,
+})
 
 /**
  * Calls update with the cluster's health after each poll, until the signal aborts.
@@ -43,6 +75,11 @@ export function monitor(update, signal) {
   let failingSince = new Date()
   let timer = 0
   let polling = false
+  /** @type {{id: string, at: number} | undefined} that of the page's node */
+  let removal
+
+  const report = () => update(state.last && removal ? removedHealth(state.last)
+    : { ...state, verdict: state.last && !state.failure ? verdictOf(state.last.health) : describeFailure(state.last, state.failure, failingSince) })
 
   const poll = async () => {
     clearTimeout(timer)
@@ -50,9 +87,12 @@ export function monitor(update, signal) {
     polling = true
     try {
       const now = /** @type {Overview} */ (await call('/overview', { signal, timeout: 8000 }))
-      if (state.last?.at !== now.at) state.before = state.last
-      state.last = now
-      state.failure = undefined
+      if (state.last?.node_id === now.node_id && isMember(state.last) && !isMember(now) && now.cluster.members.length > 0) removal ??= { id: now.node_id, at: performance.now() }
+      if (!removal || !isLeaving(now, removal)) {
+        if (state.last?.at !== now.at) state.before = state.last
+        state.last = now
+        state.failure = removal = undefined
+      }
     } catch (err) {
       if (!state.failure) failingSince = new Date()
       state.failure = err
@@ -60,7 +100,15 @@ export function monitor(update, signal) {
     polling = false
     if (signal.aborted) return
     timer = setTimeout(poll, document.hidden ? hiddenPollInterval : pollInterval)
-    update({ ...state, verdict: state.last && !state.failure ? verdictOf(state.last.health) : describeFailure(state.last, state.failure, failingSince) })
+    report()
+  }
+
+  const channel = new BroadcastChannel(removals)
+  signal.addEventListener('abort', () => channel.close())
+  channel.onmessage = ({ data: id }) => {
+    if (id !== state.last?.node_id) return
+    removal = { id, at: performance.now() }
+    report()
   }
 
   document.addEventListener('visibilitychange', poll, { signal })
@@ -86,7 +134,7 @@ function describeFailure(last, failure, since) {
   if (failure instanceof Problem && failure.status > 0) {
     return { grade: 'bad', title: `${last.node_id} cannot report the cluster's status`, text: `${reason} ${stale}`, tryOthers: true }
   }
-  return { grade: 'bad', title: `${last.node_id} has not responded since ${time(since)}`, text: stale, tryOthers: true }
+  return { grade: 'bad', title: `${last.node_id} has not responded since ${time(since)}`, text: `It may be down, cut off, or removed from the cluster. ${stale}`, tryOthers: true }
 }
 
 /**

@@ -55,7 +55,7 @@ export function showLoginForm(main, done) {
     }
   }
   show(main, el('form.panel.login', { onsubmit, 'data-key': 'login' },
-    el('h1', null, 'Log in'), hasUnsavedInput() && el('p.notice', null, 'Your login has ended. Log in again to save your changes.'),
+    el('h1', null, 'Log in'), hasUnsavedInput() && el('p.notice', null, 'Your login has ended. Log in again to save your changes. They are discarded if another user logs in.'),
     el('label.field', null, el('span', null, 'Name'), name), el('label.field', null, el('span', null, 'Password or token'), password),
     el('p.muted', null, 'A token needs no name. The first one is in ', el('code', null, 'security/root.token'), ', in the data directory of the node that created the cluster.'),
     problem, button))
@@ -68,7 +68,7 @@ async function logOut() {
     if (!nothingToRevoke) throw err
   })
   storeLoginKey('')
-  location.reload()
+  dispatchEvent(new Event(loginRequired))
 }
 
 /**

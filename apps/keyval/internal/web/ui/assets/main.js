@@ -1,14 +1,14 @@
 // @ts-check
 // Routes the address's fragment to a view, and shows the cluster's health in all of them.
-import { loginRequired, sleep } from './api.js'
+import { loginRequired, onLoginElsewhere, sleep } from './api.js'
 import { open as openCluster } from './cluster.js'
-import { closeDialogs, suspendDialogs } from './dialog.js'
+import { closeDialogs, discardDialogs, resumeDialogs, suspendDialogs } from './dialog.js'
 import { announce, el, show } from './dom.js'
 import { hasLeader, isLoginUnchecked, monitor } from './health.js'
 import { open as openKeys } from './keys.js'
 import { open as openLeases } from './leases.js'
 import { showLoginForm, showUser } from './login.js'
-import { loadUser } from './permissions.js'
+import { forgetUser, isUserKnown, loadUser, userName } from './permissions.js'
 import { timeZone } from './text.js'
 import { open as openTimeline } from './timeline.js'
 import { open as openWatch } from './watch.js'
@@ -34,6 +34,8 @@ let session = new AbortController() // aborted while the login form is shown
 /** @type {View | undefined} */
 let view
 let viewName = ''
+/** @type {string | undefined} the user who opened the dialogs; no other may see them */
+let owner
 /** @type {Health | undefined} */
 let health
 
@@ -63,7 +65,7 @@ function showHealth() {
   show(byId('context'), id && el('span', { title: id }, 'Cluster ', el('strong', null, cluster), ` via ${health?.last?.node_id}`), el('span', null, `Times in ${timeZone()}`))
   const unchecked = isLoginUnchecked(health?.failure)
   showUser(byId('self'), unchecked)
-  main.classList.toggle('leaderless', unchecked || Boolean(health?.last && !hasLeader(health.last))) // hides the buttons that write
+  main.classList.toggle('leaderless', unchecked || Boolean(health?.removed) || Boolean(health?.last && !hasLeader(health.last))) // hides the buttons that write
   banner.hidden = !troubled || Boolean(view.health)
   show(banner, troubled && el('p', { class: `notice row ${verdict.grade}` }, el('strong', null, verdict.title), el('a', { href: '#/cluster' }, 'Details')))
   if (health) view.health?.(health)
@@ -81,8 +83,24 @@ async function start() {
     const changed = await loadUser(signal)
     if (signal.aborted) return
     if (changed || !view) route(true)
+    if (isUserKnown()) {
+      if (owner === undefined || owner === userName()) resumeDialogs()
+      else discardDialogs()
+      owner = userName()
+    }
     await sleep(userInterval, signal)
   }
+}
+
+/** Takes all that the user could see off the page. */
+function endSession() {
+  session.abort()
+  view?.close()
+  view = health = undefined
+  banner.hidden = true
+  for (const place of [main, byId('self'), byId('context'), byId('announcement')]) show(place)
+  suspendDialogs()
+  forgetUser()
 }
 
 addEventListener('hashchange', () => {
@@ -91,17 +109,12 @@ addEventListener('hashchange', () => {
 })
 addEventListener(loginRequired, () => {
   if (session.signal.aborted) return
-  session.abort()
-  view?.close()
-  view = health = undefined
-  banner.hidden = true
+  endSession()
   document.title = 'Log in · keyval'
-  show(byId('self'))
-  show(byId('context'))
-  const resume = suspendDialogs()
-  showLoginForm(main, () => {
-    void start()
-    resume()
-  })
+  showLoginForm(main, () => void start())
+})
+onLoginElsewhere(() => {
+  endSession()
+  void start()
 })
 void start()

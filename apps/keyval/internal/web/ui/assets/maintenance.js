@@ -4,6 +4,7 @@ import { call, loginKey, send, urlOf } from './api.js'
 import { escape, fromText } from './bytes.js'
 import { openDialog } from './dialog.js'
 import { announce, el } from './dom.js'
+import { noteRemoval } from './health.js'
 import { count } from './text.js'
 
 /** @param {string} id */
@@ -55,12 +56,14 @@ export const confirmRemove = (id, voters, up) => openDialog(`Remove ${id} from t
     submit: async () => {
       await call(`/cluster/${escape(fromText(id))}`, { method: 'DELETE', timeout: 60_000 })
       announce(`${id} was removed`)
+      noteRemoval(id)
     },
   }
 })
 
 export const confirmBackup = () => openDialog('Download a backup?', () => ({
   action: 'Download',
+  cancelable: true,
   body: [
     el('p', null, 'The file contains all keys, values and users. Protect it as you would the cluster.'),
     el('p', null, 'To restore it, run ', el('code', null, 'keyval restore FILE'), '.'),

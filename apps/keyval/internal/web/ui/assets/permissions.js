@@ -12,6 +12,7 @@ import { contains, intersect, prefixEnd, union, withPrefix } from './ranges.js'
 
 /** @type {User} */
 let user = { name: '' }
+let confirmed = false // whether user is that of the current login
 
 /**
  * Loads the user's permissions, and reports whether they have changed. After a failure, it keeps the old ones.
@@ -23,6 +24,7 @@ export async function loadUser(signal) {
     const self = await call('/login', { signal, timeout: 5000 })
     /** @type {string[]} */
     const roles = self.roles ?? []
+    confirmed = true
     if (!self.enforced || roles.includes('root')) {
       user = { name: self.name ?? '' }
     } else {
@@ -48,6 +50,14 @@ function permissionOf(wire) {
 }
 
 export const userName = () => user.name
+
+/** Reports whether the node has told who the user is, since the login last changed. */
+export const isUserKnown = () => confirmed
+
+export function forgetUser() {
+  user = { name: '' }
+  confirmed = false
+}
 
 /** Reports whether the user is root, or authentication is disabled. */
 export const isUnrestricted = () => !user.rights

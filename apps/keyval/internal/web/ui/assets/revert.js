@@ -1,7 +1,7 @@
 // @ts-check
 // Reverts keys to an earlier state. The dialog shows a dry run, and reverts only if the keys are still as it saw them.
 import { call, messageOf, Problem } from './api.js'
-import { escape, fromWire, name, shortName } from './bytes.js'
+import { escape, fromText, fromWire, name, oneLine, shortName } from './bytes.js'
 import { openDialog } from './dialog.js'
 import { valueDiff } from './diff.js'
 import { announce, el, show } from './dom.js'
@@ -30,7 +30,26 @@ export const shownKeys = 20
 export function revertChange(change, done) {
   const when = change.at ? `the change at ${time(change.at)}` : `revision ${change.revision}`
   confirmRevert(`Revert ${shortName(change.key)}?`, `The key returns to its state before ${when}.`,
-    `key=${escape(change.key)}`, { to_revision: change.revision - 1 }, done)
+    `key=${escape(change.key)}`, { to_revision: change.revision - 1 }, done, (signal) => laterChanges(change, signal))
+}
+
+const shownChanges = 5
+
+/**
+ * Warns of the changes that a key has had since a change, because reverting that one undoes them too.
+ * @param {import('./history.js').Change} change
+ * @param {AbortSignal} signal
+ */
+async function laterChanges({ key, revision }, signal) {
+  const page = await call(`/history?key=${escape(key)}&since_revision=${revision}&limit=${shownChanges}&keys_only=true&consistency=linearizable`, { signal })
+  /** @type {{revision: number, time?: string, author?: string, message?: string}[]} */
+  const later = page.changes ?? []
+  if (later.length === 0) return null
+  return el('div.notice.warn', { role: 'alert' },
+    el('strong', null, `This key has changed again. Reverting it also undoes ${later.length > 1 ? 'these later changes' : 'this later change'}:`),
+    el('ul', null, later.map((c) => el('li', null,
+      oneLine(fromText([`revision ${c.revision}`, c.time && `at ${time(c.time)}`, c.author && `by ${c.author}`, c.message && `“${c.message}”`].filter(Boolean).join(' '))))),
+    page.cursor && later.length === shownChanges && el('li', null, 'and any between these and the reverted one')))
 }
 
 /**
@@ -53,8 +72,9 @@ export function revertPrefix(prefix, at, begin, done) {
  * @param {string} keys the query that selects the keys
  * @param {Target} target
  * @param {(result: Result) => void} done
+ * @param {(signal: AbortSignal) => Promise<HTMLElement | null>} [warning] runs after each dry run
  */
-function confirmRevert(title, text, keys, target, done) {
+function confirmRevert(title, text, keys, target, done, warning) {
   const preview = el('div.stack.preview', null, el('p.muted', null, 'Checking what would change…'))
   const message = messageField()
   /** @type {Plan} */
@@ -64,7 +84,7 @@ function confirmRevert(title, text, keys, target, done) {
       allow(false)
       try {
         plan = await dryRun(keys, target, closed)
-        show(preview, ...planView(plan))
+        show(preview, plan.written + plan.deleted > 0 && await warning?.(closed), ...planView(plan))
         allow(plan.written + plan.deleted > 0)
       } catch (err) {
         show(preview, el('p.notice.bad', { role: 'alert' }, `${sentence(messageOf(err))}.`))

@@ -3,6 +3,7 @@
 // a key such as "..".
 import { call, lacksQuorum, Problem, readState, sleep } from './api.js'
 import { escape, fromWire, toBase64 } from './bytes.js'
+import { poll } from './events.js'
 import { prefixEnd, query } from './ranges.js'
 
 /** @typedef {import('./bytes.js').Bytes} Bytes */
@@ -132,20 +133,23 @@ export async function get(key, signal) {
 }
 
 /**
- * Waits for a change, and returns false if none came before the timeout.
+ * Waits until keys have changed after a revision, or the signal aborts.
  * @param {string} keys the query that selects the keys
- * @param {number} since
+ * @param {number} revision
  * @param {AbortSignal} signal
  */
-export async function waitForChange(keys, since, signal) {
-  try {
-    const response = await call(`/watch?${keys}&since=${since}&wait=25s`, { signal, timeout: 45_000 })
-    return response.events.length > 0
-  } catch (err) {
-    if (err instanceof Problem && err.status === 410) return true // compacted, so there were changes
-    if (!lacksQuorum(err)) throw err
-    await sleep(1000, signal) // the node refuses watches until it has a leader again
-    return false
+export async function waitForChange(keys, revision, signal) {
+  for (let since = String(revision); !signal.aborted;) {
+    try {
+      const { events, next } = await poll(keys, since, signal)
+      if (events.length > 0) return
+      since = next
+    } catch (err) {
+      if (err instanceof Problem && err.status === 410) return // compacted, so there were changes
+      if (!lacksQuorum(err)) throw err
+      await sleep(1000, signal) // the node refuses watches until it has a leader again
+    }
+    while (document.hidden && !signal.aborted) await sleep(1000, signal)
   }
 }
 

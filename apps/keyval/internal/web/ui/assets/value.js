@@ -61,7 +61,7 @@ export function showKey(panel, key, back) {
         Object.assign(state, { item, loaded: true, failure: undefined, past: known })
         chooseVersions(state)
         draw()
-        while (known && !signal.aborted && !(await waitForChange(`key=${escape(key)}`, revision, signal)));
+        if (known) await waitForChange(`key=${escape(key)}`, revision, signal)
         await sleep(known ? 300 : 2000, signal)
       } catch (err) {
         if (signal.aborted) return
@@ -211,7 +211,7 @@ function comparison(key, state, all, draw) {
       all.map((i) => el('option', { 'data-key': i.revision, value: i.revision, selected: i.revision === state[which] }, `revision ${i.revision}${i.revision === now ? ', current' : ''}`))))
   return [
     el('div.row', null, choose(to ? 'Compare' : 'Show', 'from'), to && choose('with', 'to'),
-      from.revision !== now && canWrite(key) && el('button.write', { type: 'button', onclick: () => revertTo(key, now, from) }, `Revert to revision ${from.revision}`)),
+      from.revision !== now && canWrite(key) && el('button.write', { type: 'button', onclick: () => revertTo(key, state.item, from) }, `Revert to revision ${from.revision}`)),
     to ? valueDiff(from.value, to.value) : el('pre.content', { tabindex: '0' }, readable(from.value, from.value)[0]),
   ]
 }

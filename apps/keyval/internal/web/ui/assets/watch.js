@@ -14,7 +14,7 @@ import { count, sentence, time } from './text.js'
 /** @typedef {{id: string, at: number, revision: number, action: string, key?: import('./bytes.js').Bytes, value: string}} Change value is formatted for display; a row without a key is a gap */
 
 const maxRows = 200
-const maxStreams = 3 // a browser opens only six HTTP/1.1 connections to a node
+const maxStreams = 3 // each polls the node
 const drawInterval = 250
 
 /** @param {HTMLElement} main */
@@ -79,30 +79,33 @@ export function open(main) {
     const id = `gap ${revision || Date.now()}`
     if (!changes.some((c) => c.id === id)) add({ id, revision, action: 'gap', value }) // each stream reports it
   }
-  /** @param {import('./events.js').Message} e @param {number} stream */
-  const record = (e, stream) => {
-    const { key, value, revision, version } = itemOf(JSON.parse(e.data))
-    const action = e.type === 'delete' ? 'deleted' : version === 1 ? 'created' : 'changed'
-    add({ id: `${stream} ${e.id}`, revision, action, key, value: action === 'deleted' ? '' : preview(value) })
+  /** @param {any} event @param {number} stream */
+  const record = (event, stream) => {
+    const { key, value, revision, version } = itemOf(event)
+    const action = event.type === 'delete' ? 'deleted' : version === 1 ? 'created' : 'changed'
+    add({ id: `${stream} ${event.id}`, revision, action, key, value: action === 'deleted' ? '' : preview(value) })
     seen++
   }
-  /** @param {import('./events.js').Message} e @param {number} stream */
-  const receive = (e, stream) => {
-    if (e.type === 'put' || e.type === 'delete') record(e, stream)
-    else if (e.type === 'progress') state = ranges.length > maxStreams ? `Live, for the first ${maxStreams} of ${ranges.length} ranges that you can read. Enter a prefix to watch the others` : 'Live'
-    else if (e.type === 'disconnect') state = `${sentence(e.data || 'the node is not responding')}. Reconnecting…`
-    else if (e.type === 'reset') {
-      missed = true
-      gap(parseInt(e.id), 'Changes were missed: a backup was restored, or the history no longer has them.')
-    }
+  /** @param {import('./events.js').Message} message @param {number} stream */
+  const receive = (message, stream) => {
     scheduleDraw()
+    if (message.type === 'disconnect') {
+      state = `${sentence(message.reason)}. Reconnecting…`
+      return
+    }
+    state = ranges.length > maxStreams ? `Live, for the first ${maxStreams} of ${ranges.length} ranges that you can read. Enter a prefix to watch the others` : 'Live'
+    if (message.type === 'reset') {
+      missed = true
+      gap(message.response.revision, 'Changes were missed: a backup was restored, or the history no longer has them.')
+    }
+    for (const event of message.response.events) record(event, stream)
   }
   const start = () => {
     if (ranges.length === 0) return stop('You do not have permission to read keys with this prefix.')
     const { signal } = source = new AbortController()
     state = 'Connecting…'
     for (const [i, range] of ranges.slice(0, maxStreams).entries()) {
-      follow(`/watch?${query(range)}`, signal, (e) => receive(e, i)).catch((err) => stop(sentence(messageOf(err))))
+      follow(query(range), signal, (e) => receive(e, i)).catch((err) => stop(sentence(messageOf(err))))
     }
     scheduleDraw()
   }
