@@ -177,6 +177,7 @@ type TimelineEvent struct {
 	New string `json:"new,omitempty"`
 	// Reason is the problem code of refused or failed writes, and Count their number. For
 	// [KindSpaceShort], Reason is "cluster" if Message tells of no prefix, and otherwise "prefix".
+	// For [KindLeaderLost], it is "removed" if the leader was removed from the cluster.
 	Reason string `json:"reason,omitempty"`
 	Count  uint64 `json:"count,omitempty"`
 	// Term is the Raft term of an election.

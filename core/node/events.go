@@ -22,6 +22,8 @@ type Event struct {
 	Term   uint64 // of the leader that was found or lost
 	Index  uint64 // of the snapshot that was installed
 	Reason string // why the node has yielded
+
+	Removed bool // the leader that was lost or replaced has removed itself from the cluster
 }
 
 // EventKind says what an [Event] means.
@@ -145,6 +147,7 @@ func (w *witness) checkLeader() {
 			e.Kind, change.Lost = LeaderLost, e.Member
 			n.peers.NoteSilence(w.leader, e.At)
 		}
+		e.Removed = w.leaderWasRemoved()
 		n.cfg.OnEvent(e)
 	}
 	w.publish(change)
@@ -156,6 +159,13 @@ func (w *witness) checkLeader() {
 	if leader != n.raftID() && n.peers.NoteLeader(leader).Reported {
 		n.cfg.OnEvent(Event{Kind: MemberBack, Member: string(leader), At: time.Now()})
 	}
+}
+
+// leaderWasRemoved reports whether the leader has left Raft's configuration. Its record stays until the next
+// leader deletes it, whereas a node that has yet to learn of its joining has neither. The caller holds the lock.
+func (w *witness) leaderWasRemoved() bool {
+	isLeader := func(s raft.Server) bool { return s.ID == w.leader }
+	return w.node.record(string(w.leader)) != nil && !slices.ContainsFunc(w.node.servers(), isLeader)
 }
 
 // steppedDown reports the end of this node's leadership, and the members whose silence ended it. The

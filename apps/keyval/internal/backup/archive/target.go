@@ -151,5 +151,37 @@ func withRanges(err error, spans []*span) error {
 	if len(lines) == 0 {
 		return fmt.Errorf("%w; nothing can be restored until the archiver stores a base", err)
 	}
-	return fmt.Errorf("%w; these ranges can be restored: %s", err, strings.Join(lines, "; "))
+	return fmt.Errorf("%w; these ranges can be restored: %s", &rangesError{err, rangesOf(spans)}, strings.Join(lines, "; "))
+}
+
+// A rangesError is an error in spite of which some ranges can be restored.
+type rangesError struct {
+	err    error
+	ranges []Range
+}
+
+func (e *rangesError) Error() string { return e.err.Error() }
+func (e *rangesError) Unwrap() error { return e.err }
+
+// Summary shortens an error of [Archive.Verify] to the 512 bytes that a cluster stores. It ends with the newest
+// times that can still be restored, which the web page shows in place of the archiver's range.
+func Summary(err error) string {
+	const maxBytes, maxRanges = 512, 3
+	e, ok := errors.AsType[*rangesError](err)
+	if !ok {
+		return err.Error()
+	}
+	var all periods
+	for _, r := range e.ranges {
+		all = all.with(period{r.From.UnixMilli(), r.To.UnixMilli()})
+	}
+	var times []string
+	if len(all) > maxRanges {
+		times, all = []string{"some earlier times"}, all[len(all)-maxRanges:]
+	}
+	for _, p := range all {
+		times = append(times, formatTime(time.UnixMilli(p.from))+" to "+formatTime(time.UnixMilli(p.to)))
+	}
+	cause, end := e.Error(), "; it could restore "+strings.Join(times, ", ")
+	return strings.ToValidUTF8(cause[:min(len(cause), maxBytes-len(end))], "") + end
 }

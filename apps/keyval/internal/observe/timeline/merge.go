@@ -61,7 +61,9 @@ func Merge(q api.TimelineQuery, parts []api.Timeline) api.Timeline {
 			t.Outages = append(t.Outages, o)
 		}
 	}
-	for _, e := range distinct(seen) {
+	once := distinct(seen)
+	markLateElections(once)
+	for _, e := range once {
 		if overlaps(e.At, e.Until, q) {
 			t.Events = append(t.Events, e)
 		}
@@ -218,10 +220,30 @@ func distinct(seen []api.TimelineEvent) (once []api.TimelineEvent) {
 			continue
 		}
 		once[i].SeenBy = slices.Compact(slices.Sorted(slices.Values(slices.Concat(once[i].SeenBy, e.SeenBy))))
+		if e.Reason == reasonRemoved { // a member that lags does not know it
+			once[i].Reason, once[i].Severity = e.Reason, e.Severity
+		}
 		once[i].Until = later(once[i].Until, e.Until)
 		describe(&once[i])
 	}
 	return once
+}
+
+// markLateElections rewords the elections that are known only from members that knew no earlier leader.
+// They may have joined long afterwards.
+func markLateElections(once []api.TimelineEvent) {
+	knewLeader := map[string]bool{}
+	for i, e := range once {
+		if e.Kind != api.KindLeaderElected {
+			continue
+		}
+		if !slices.ContainsFunc(e.SeenBy, func(id string) bool { return id == e.Node || knewLeader[id] }) {
+			once[i].Message = fmt.Sprintf("%s became the leader in term %d, at this time or earlier", e.Node, e.Term)
+		}
+		for _, id := range e.SeenBy {
+			knewLeader[id] = true
+		}
+	}
 }
 
 // reasons explains the problem codes of lost writes.
@@ -250,6 +272,9 @@ func describe(e *api.TimelineEvent) {
 		if slices.Contains(e.SeenBy, e.Node) {
 			e.Message = e.Node + " lost its quorum and stepped down"
 		}
+		if e.Reason == reasonRemoved {
+			e.Message = e.Node + " stopped leading, because it was removed"
+		}
 		if !e.Until.IsZero() {
 			e.Message += " for " + durationText(e.Until.Sub(e.At))
 		}
@@ -260,9 +285,9 @@ func describe(e *api.TimelineEvent) {
 	case api.KindNodeCrashed:
 		e.Message = e.Node + " crashed or was killed, or its machine or disk failed"
 	case api.KindWritesRefused:
-		e.Message = fmt.Sprintf("%s rejected %s: %s", e.Node, writes(e.Count), why)
+		e.Message = fmt.Sprintf("%s rejected %s: %s", e.Node, attempts(e.Count), why)
 	case api.KindWritesFailed:
-		e.Message = fmt.Sprintf("%s failed on %s: %s", writes(e.Count), e.Node, why)
+		e.Message = fmt.Sprintf("%s failed on %s: %s", attempts(e.Count), e.Node, why)
 	case api.KindSyncSlow:
 		took := durationText(e.Until.Sub(e.At))
 		e.Message = fmt.Sprintf("%s had %s to its log within %s that each took a second or more", e.Node, writes(e.Count), took)
@@ -277,6 +302,14 @@ func writes(n uint64) string {
 		return "1 write"
 	}
 	return fmt.Sprintf("%d writes", n)
+}
+
+// attempts counts requests to write. A node cannot tell a client's retries from new writes.
+func attempts(n uint64) string {
+	if n == 1 {
+		return "1 write attempt"
+	}
+	return fmt.Sprintf("%d write attempts", n)
 }
 
 // durationText rounds d to what matters at its length. The web page writes durations the same way.

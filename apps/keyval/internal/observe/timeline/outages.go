@@ -147,6 +147,11 @@ func (l *leadership) steppedDown() bool {
 	return slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return slices.Contains(e.SeenBy, l.leader) })
 }
 
+// wasRemoved reports whether the leadership ended because the leader was removed from the cluster.
+func (l *leadership) wasRemoved() bool {
+	return slices.ContainsFunc(l.losses, func(e api.TimelineEvent) bool { return e.Reason == reasonRemoved })
+}
+
 // mayBeOlder reports whether the only records of the election may be late, because the leader or its
 // witness was away.
 func (l *leadership) mayBeOlder(away []string) bool {
@@ -315,6 +320,9 @@ func wentDownLater(e api.TimelineEvent, outage time.Time) bool {
 
 // blame returns the members that caused an outage, and phrases that say how.
 func blame(l *leadership, since time.Time, away map[string]api.TimelineEvent) (nodes, why []string) {
+	if l.wasRemoved() && away[l.leader].Kind != api.KindNodePaused {
+		away[l.leader] = api.TimelineEvent{Kind: api.KindMemberRemoved}
+	}
 	if _, known := away[l.leader]; !known && len(l.losses) > 0 && (!l.steppedDown() || len(away) == 0) {
 		away[l.leader] = api.TimelineEvent{Kind: api.KindLeaderLost}
 	}
@@ -349,6 +357,7 @@ func blame(l *leadership, since time.Time, away map[string]api.TimelineEvent) (n
 var absenceTexts = map[string]string{
 	api.KindNodePaused: "froze", api.KindNodeCrashed: "crashed or was killed",
 	api.KindNodeStopped: "stopped", api.KindSyncFailed: "could not write to disk",
+	api.KindMemberRemoved: "was removed from the cluster",
 }
 
 // countsInOutage reports whether e is a series of lost writes that an outage may have caused.
@@ -410,17 +419,21 @@ func outageText(o api.Outage, x explanation, members []api.MemberTimeline) strin
 	default:
 		text += ". Then " + o.Leader + " was elected"
 	}
-	rejected := writes(o.Refused) + " were rejected"
+	rejected := attempts(o.Refused) + " were rejected"
 	if o.Refused == 1 {
-		rejected = "1 write was rejected"
+		rejected = "1 write attempt was rejected"
+	}
+	var retries string
+	if o.Refused+o.Failed > 1 {
+		retries = " Each retry counts."
 	}
 	switch {
 	case o.Refused > 0 && o.Failed > 0:
-		return fmt.Sprintf("%s. %s, and %d more failed with an unknown outcome.", text, rejected, o.Failed)
+		return fmt.Sprintf("%s. %s, and %d more failed with an unknown outcome.%s", text, rejected, o.Failed, retries)
 	case o.Refused > 0:
-		return fmt.Sprintf("%s. %s.", text, rejected)
+		return fmt.Sprintf("%s. %s.%s", text, rejected, retries)
 	case o.Failed > 0:
-		return fmt.Sprintf("%s. %s failed with an unknown outcome.", text, writes(o.Failed))
+		return fmt.Sprintf("%s. %s failed with an unknown outcome.%s", text, attempts(o.Failed), retries)
 	}
 	return text + ". No running member recorded a rejected or failed write."
 }

@@ -22,7 +22,7 @@ func play(t *testing.T, script, down, led string, q api.TimelineQuery) api.Timel
 	t.Helper()
 	recorders := map[rune]*Recorder{'a': load("a", ""), 'b': load("b", ""), 'c': load("c", "")}
 	observed := map[string]node.EventKind{
-		"found": node.LeaderFound, "lost": node.LeaderLost, "replaced": node.LeaderReplaced, "silent": node.MemberSilent, "back": node.MemberBack,
+		"found": node.LeaderFound, "lost": node.LeaderLost, "removed": node.LeaderLost, "replaced": node.LeaderReplaced, "silent": node.MemberSilent, "back": node.MemberBack,
 	}
 	for line := range strings.SplitSeq("0 abc found a 1;"+script, ";") {
 		f := append(strings.Fields(line), "", "")
@@ -31,7 +31,7 @@ func play(t *testing.T, script, down, led string, q api.TimelineQuery) api.Timel
 		term, _ := strconv.ParseUint(f[4], 10, 64)
 		for _, id := range f[1] {
 			if kind := observed[f[2]]; kind != 0 {
-				recorders[id].Observe(node.Event{Kind: kind, Member: f[3], Term: term, At: second(at)})
+				recorders[id].Observe(node.Event{Kind: kind, Member: f[3], Term: term, At: second(at), Removed: f[2] == "removed"})
 			} else if f[2] == "paused" {
 				length, err := time.ParseDuration(f[3])
 				must(t, err)
@@ -63,8 +63,11 @@ func TestOutages(t *testing.T) {
 		script, down, led string
 		want              []string
 	}{
+		"a removed leader, of which one member knows": {"10 b lost a 1; 10.1 c removed a 1; 11 bc found b 2", "a", "bc", []string{
+			"10.1-11 [a] There was no leader for 0.9 s: the leader a was removed from the cluster. Then b was elected.",
+		}},
 		"a killed leader": {killed, "a", "bc", []string{
-			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable. Then b was elected. 7 writes were rejected, and 1 more failed with an unknown outcome.",
+			"10-12 [a] There was no leader for 2.0 s: the leader a became unreachable. Then b was elected. 7 write attempts were rejected, and 1 more failed with an unknown outcome. Each retry counts.",
 		}},
 		"and its own account": {killed + "; 6 a node_crashed; 60 a node_started; 61 a found b 2", "", "abc", []string{
 			"10-12 [a] There was no leader for 2.0 s: the leader a crashed or was killed.",
@@ -99,7 +102,7 @@ func TestOutages(t *testing.T) {
 			"10-12 [a] There was no leader for 2.0 s: the leader a handed over, and the election was slow. Then b was elected.",
 		}},
 		"a lost quorum": {quorum, "bc", "", []string{
-			"10- [b c] a can reach no leader: b and c became unreachable. 40 writes were rejected.",
+			"10- [b c] a can reach no leader: b and c became unreachable. 40 write attempts were rejected. Each retry counts.",
 		}},
 		"and its return": {quorum + "; 29 a back b; 30 ab found a 2", "c", "ab", []string{
 			"10-30 [b c] There was no leader for 20 s: b and c became unreachable. Then a was elected.",
@@ -134,7 +137,7 @@ func TestOutages(t *testing.T) {
 			[]string{"10-52 [b c] "},
 		},
 		"all freeze": {"10 abc paused 15s; 25 b writes_failed outcome_unknown 1", "", "abc", []string{
-			"10-25 [a b c] Writes were unavailable for 15 s: a (the leader), b and c froze. Then a continued to lead. 1 write failed",
+			"10-25 [a b c] Writes were unavailable for 15 s: a (the leader), b and c froze. Then a continued to lead. 1 write attempt failed",
 		}},
 		"and then elect":  {"9.5 abc paused 15s; 10 abc lost a 1; 26 abc found b 2", "", "abc", []string{"10-26 [a b c] There was no leader"}},
 		"and elect later": {"3 abc paused 4s;" + killed, "", "abc", []string{"3-7 [a b c] Writes", "10-12 [a] There was no leader"}},

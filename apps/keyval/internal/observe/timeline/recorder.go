@@ -36,8 +36,11 @@ const (
 	critical = "critical"
 )
 
-// reasonReplaced marks the loss of a leader that was in contact until the end.
-const reasonReplaced = "replaced"
+// Reasons for the loss of a leader.
+const (
+	reasonReplaced = "replaced" // it was in contact until the end
+	reasonRemoved  = "removed"  // it had removed itself from the cluster
+)
 
 // Recorder keeps one node's events and metrics. Its methods are safe for concurrent use, and only
 // Load and Close wait for the disk. The zero value records in memory.
@@ -255,6 +258,9 @@ func (r *Recorder) Observe(seen node.Event) {
 		e.Kind, e.Message = api.KindSnapshotInstalled, fmt.Sprintf("%s caught up from the leader's snapshot at log index %d", seen.Member, seen.Index)
 	default:
 		return
+	}
+	if seen.Removed {
+		e.Reason, e.Severity = reasonRemoved, note
 	}
 	r.add(e)
 }

@@ -91,7 +91,7 @@ func TestRecordsSurviveRestarts(t *testing.T) {
 		start(dir).Close(errors.New("disk\nfull"))
 
 		got := load("a", dir).Local(always)
-		wantMessages(t, got.Events, "a started", "a rejected 3 writes: the leader was overloaded", "a crashed or was killed",
+		wantMessages(t, got.Events, "a started", "a rejected 3 write attempts: the leader was overloaded", "a crashed or was killed",
 			"a started", "a stopped", "a started", "a stopped with an error: disk; full")
 		if at := got.Events[2].At; !at.Equal(lastAlive) {
 			t.Errorf("the crash is at %v, want %v", at, lastAlive)
@@ -240,7 +240,7 @@ func TestMetricsOfMembersAreCombined(t *testing.T) {
 		if s := got.Total; s.Writes != 1224 || s.Failed != 12 || s.P50MS != 0.755 || s.P99MS != 75 || s.LagEntries != 9 || s.MemoryBytes != 11 || *s.FreeBytes != 89 || s.Latencies != nil {
 			t.Errorf("got the total %+v", s)
 		}
-		wantMessages(t, got.Events, "12 writes failed on b")
+		wantMessages(t, got.Events, "12 write attempts failed on b")
 		if Restrict(&got, []string{api.HiddenMetrics}, 10); got.Total != nil || len(got.Points)+len(got.Members[0].Points) > 0 {
 			t.Errorf("got %+v, want no metrics", got)
 		}

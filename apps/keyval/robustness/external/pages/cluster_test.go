@@ -6,8 +6,13 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,4 +92,42 @@ func TestArchives(t *testing.T) {
 	p.picture("archives")
 	ask(t, "DELETE", node+"/archives?name=s3://backups/%3Cb%3E", "")
 	p.sees("The only member is healthy")
+	checkDamagedArchive(p, node)
+}
+
+// checkDamagedArchive damages the newest segment of an archive, which the archiver has reported as restorable.
+func checkDamagedArchive(p *tab, node string) {
+	dir := filepath.Join(harness.Dir(p.T), "archive")
+	archiver := startNode(p.T, "archive", "run", "-endpoints", node, "-interval", "100ms", dir)
+	p.sees("no gap")
+	ask(p.T, "PUT", node+"/key/lost", "1")
+	list := func() (ranges string) {
+		out, _ := exec.Command(harness.Program(p.T), "archive", "list", dir).Output() // the caller waits for a range
+		return string(out)
+	}
+	eventually(p.T, "the write is archived", func() bool { return strings.Contains(list(), "r1") })
+	archiver.Kill()
+	var newest string
+	if err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Ext(path) == ".log" {
+			newest = path
+		}
+		return err
+	}); err != nil {
+		p.Fatal(err)
+	}
+	if err := os.WriteFile(newest, []byte("damaged"), 0o600); err != nil {
+		p.Fatal(err)
+	}
+	failure := command(dir, harness.Program(p.T), "archive", "verify", "-endpoints", node, dir)
+	intact := regexp.MustCompile(`can be restored: (\S+) to (\S+)`).FindStringSubmatch(fmt.Sprint(failure))
+	if intact == nil {
+		p.Fatalf("the verification: got %v, want an error with a range", failure)
+	}
+	p.sees("failed its last verification")
+	want := p.eval(fmt.Sprintf("import('./text.js').then(({ time }) => [time(%q), time(%q), 'unknown'].join())", intact[1], intact[2]))
+	if got := p.eval("[...document.querySelectorAll('[aria-labelledby=archives] td')].slice(0, 3).map((td) => td.innerText.trim()).join()"); got != want {
+		p.Errorf("got the range and gap %q, want %q", got, want)
+	}
+	p.picture("damaged archive")
 }

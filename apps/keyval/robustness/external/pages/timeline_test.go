@@ -75,7 +75,7 @@ func TestIncident(t *testing.T) {
 	p.sees(fmt.Sprintf("The records of node%d are missing", leader))
 	p.sees("raise <i>pool</i> size")
 	p.picture("timeline without a quorum")
-	p.until("the writes of the dead leader are unknown", `/no data\s+\d+ rejected[^]*Latency[^]*no data\s+Lag/.test(document.querySelector('.tracks').innerText)`)
+	p.until("the writes of the dead leader are unknown", `/no data\s+\d+ rejected attempts[^]*Latency[^]*no data\s+Lag/.test(document.querySelector('.tracks').innerText)`)
 	for _, i := range []int{leader, other} {
 		if err := c.Restart(t.Context(), i); err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func TestIncident(t *testing.T) {
 	do(p, chromedp.Reload())
 	const incident = "(document.querySelector('.incident')?.innerText ?? '')"
 	p.until("the incident tells what happened, to which member, and what clients noticed", fmt.Sprintf(
-		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%[1]d|node%[1]d \(the leader\)/, /\d+ writes? w\w+ rejected/].every((r) => r.test(%[2]s))`, leader, incident))
+		`[/Writes were unavailable for \d/, /\d\d:\d\d:\d\d/, /the leader node%[1]d|node%[1]d \(the leader\)/, /\d+ write attempts? w\w+ rejected/].every((r) => r.test(%[2]s))`, leader, incident))
 	p.click("What changed?")
 	p.sees("Clear selection")
 	p.until("the charts zoom in", "/range=\\d+[sm]&end=/.test(location.hash) && !location.hash.includes('range=15m')")
@@ -194,6 +194,8 @@ func TestAbsencesOfDrainedMember(t *testing.T) {
 		{"silent back", true, true},
 		{"silent back undrain", false, true},
 		{"silent back drain", true, false},
+		{"silent drain", true, false},
+		{"drain silent", true, true},
 		{"silent drain undrain back", false, false},
 		{"silent removed", false, false},
 		{"drain silent removed", false, true},
@@ -295,7 +297,7 @@ func TestOutageGrades(t *testing.T) {
 		const [{ title, text }] = recentIncidents(undefined, { at, outages: [], events, members: [] }, { now: [], events: [] })
 		return title + ': ' + text
 	})`)
-	if want := "4 writes were rejected: a rejected 2 writes. b rejected 2 writes."; got != want {
+	if want := "4 write attempts were rejected: a rejected 2 writes. b rejected 2 writes."; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

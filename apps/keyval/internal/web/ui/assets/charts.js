@@ -135,8 +135,8 @@ function writes({ period, focus, timeline }, all) {
     curve('line written', period, all, known),
   ], seen.length === 0 ? 'no data' : [
     legend('written', written === 0 && seen.some(isUnknown) ? 'no data' : `${perSecond(written / Math.max(1, total(counted, (s) => s.seconds)))} written`),
-    legend('refused', `${number(total(seen, (s) => s.refused))} rejected`),
-    legend('failed', `${number(total(seen, (s) => s.failed))} failed`),
+    legend('refused', `${number(total(seen, (s) => s.refused))} rejected attempts`),
+    legend('failed', `${number(total(seen, (s) => s.failed))} failed attempts`),
   ])
 }
 

@@ -61,7 +61,7 @@ const availability = new Set(['no-leader', 'no-answer', 'no-majority-to-spare'])
  * @param {Absence[]} absent
  * @param {Timeline | undefined} timeline
  */
-function draw(main, { verdict, last, before, failure }, absent, timeline) {
+function draw(main, { verdict, last, before, failure, removed }, absent, timeline) {
   const all = failure ? [] : last?.findings ?? []
   // The verdict is about the first finding. Those that repeat it only add their remedy.
   const covered = all.filter((f) => (availability.has(all[0].code) ? availability.has(f.code) : !f.node && sentence(f.message) === verdict.title))
@@ -74,7 +74,7 @@ function draw(main, { verdict, last, before, failure }, absent, timeline) {
         last && verdict.tryOthers && otherMembers(last),
       ),
       findings(all.filter((f) => !covered.includes(f))),
-      last && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), archives(last), leaderships(last, timeline)),
+      last && !removed && el('div', { class: failure ? 'stack outdated' : 'stack' }, summary(last, before), members(last, absent), archives(last), leaderships(last, timeline)),
     ),
   )
 }
@@ -116,7 +116,7 @@ export function otherMembers(o) {
  * @param {Overview} o
  * @param {Member} m
  */
-const pageOf = (o, m) => `${o.cluster.https ? 'https' : 'http'}://${m.http_addr}/ui/`
+const pageOf = (o, m) => `${o.cluster.https ? 'https' : 'http'}://${m.http_addr}/ui/${location.hash}`
 
 const grades = { critical: ['bad', 'Critical'], warning: ['warn', 'Warning'], note: ['', 'Note'] }
 
@@ -182,13 +182,28 @@ function archives(o) {
       el('thead', null, el('tr', null, ['Archive', 'Restorable from', 'To', 'Last gap ended', 'Verified'].map((name) => el('th', { scope: 'col' }, name)))),
       el('tbody', null, all.map((a) => el('tr', { 'data-key': a.name },
         el('th', { scope: 'row' }, a.name),
-        el('td', null, a.from ? time(a.from) : 'nothing yet'),
-        el('td', null, a.to && `${time(a.to)} (${ago(a.to)})`),
-        el('td', null, a.last_gap && a.from && Date.parse(a.last_gap) > Date.parse(a.from) ? time(a.last_gap) : 'no gap'),
+        a.verify_error ? verifiedCells(a.verify_error) : [
+          el('td', null, a.from ? time(a.from) : 'nothing yet'),
+          el('td', null, a.to && `${time(a.to)} (${ago(a.to)})`),
+          el('td', null, a.last_gap && a.from && Date.parse(a.last_gap) > Date.parse(a.from) ? time(a.last_gap) : a.error ? 'unknown' : 'no gap'),
+        ],
         el('td', null, a.verify_error && 'failed ', a.verified ? ago(a.verified) : 'never'),
       ))),
     )),
   )
+}
+
+/**
+ * Shows what a failed verification could restore. The archiver's own range is no guide then: it only lists the objects.
+ * @param {string} failure ends with the ranges, if the verification got that far; see Summary in package archive
+ */
+function verifiedCells(failure) {
+  const ranges = [...failure.split('; it could restore ')[1]?.matchAll(/(\d\S+) to (\d[^\s,]+)/g) ?? []]
+  if (ranges.length === 0) return [el('td', { colspan: 3 }, failure.includes('; nothing can be restored') ? 'nothing, when it was verified' : 'unknown, because the verification failed')]
+  return [
+    ...[1, 2].map((end) => el('td', null, ranges.map((range) => el('div', null, time(range[end]))))),
+    el('td', null, ranges.length > 1 ? time(ranges[ranges.length - 1][1]) : 'unknown'),
+  ]
 }
 
 /**
@@ -199,6 +214,23 @@ const witness = (o) => o.members.reduce((/** @type {Report | undefined} */ a, m)
 
 /** @param {Timeline | undefined} timeline @param {number} term */
 const electionOf = (timeline, term) => timeline?.events.find((e) => e.kind === 'leader_elected' && e.term === term)
+
+/**
+ * Returns when a term's leader was first seen. A member that joined or started later learned of it only then, so the
+ * time is exact only if the leader has recorded it, or a member that knew an earlier term.
+ * @param {Overview} o
+ * @param {Timeline | undefined} timeline
+ * @param {import('./health.js').Leadership} leadership
+ */
+function electedAt(o, timeline, { leader, term }) {
+  const recorded = electionOf(timeline, term)
+  const accounts = o.members.flatMap(({ id, status }) => {
+    const known = status?.leaderships?.filter((l) => l.leader) ?? []
+    return known.filter((l) => l.term === term).map((l) => ({ at: l.since, exact: id === leader || known.some((other) => other.term < term) }))
+  })
+  if (recorded) accounts.push({ at: recorded.at, exact: recorded.seen_by.includes(leader) })
+  return { at: Math.min(...accounts.map((a) => Date.parse(a.at))), exact: accounts.some((a) => a.exact) }
+}
 
 /**
  * Lists recent elections. A member notices the loss of a leader only after a timeout, so the outages come from the timeline.
@@ -221,9 +253,10 @@ function leaderships(o, timeline) {
     const waited = gap ? (gap.at_most ? 'at most ' : '') + duration((gap.to - gap.from) / 1000) : ''
     const lost = gaps.find((each) => each.from > Date.parse(all[newest].since))?.from ?? Infinity
     const until = newest > 0 ? Math.min(lost, Date.parse(all[newest - 1].since)) : Date.parse(o.at)
+    const { at, exact } = electedAt(o, timeline, l)
     return [el('tr', { 'data-key': `${l.term} ${l.leader}` },
-      el('th', { scope: 'row' }, l.leader), el('td.number', null, number(l.term)), el('td', null, time(l.since)),
-      el('td', null, duration((until - Date.parse(l.since)) / 1000), newest === 0 && ' so far'),
+      el('th', { scope: 'row' }, l.leader), el('td.number', null, number(l.term)), el('td', null, !exact && 'before ', time(at)),
+      el('td', null, !exact && 'at least ', duration((until - at) / 1000), newest === 0 && ' so far'),
       el('td', null, waited),
     )]
   })

@@ -10,7 +10,7 @@ import { count, duration, sentence, time } from './text.js'
 /**
  * The response to GET /timeline, and its parts.
  * @typedef {{at: string, until?: string, kind: string, severity: 'critical' | 'warning' | 'note', node?: string, message: string,
- *   seen_by: string[], user?: string, subject?: string, new?: string, count?: number, term?: number}} Event
+ *   seen_by: string[], user?: string, subject?: string, reason?: string, new?: string, count?: number, term?: number}} Event
  * @typedef {{since: string, until?: string, at_most?: boolean, nodes: string[] | null, refused: number, failed: number, message: string}} Outage
  * @typedef {{at: string, seconds: number, writes: number, incomplete?: boolean, refused: number, failed: number, p50_ms?: number, p99_ms?: number,
  *   lag_entries: number, disk_bytes: number, memory_bytes: number}} Point
@@ -80,7 +80,8 @@ export function absences(timeline, drained = { now: [], events: [] }) {
   // If a member answers, it is back, even though the record of its return is missing.
   const missing = (/** @type {string} */ id) => members.some((m) => m.id === id && m.error)
   // Silence begins at the last contact, which may be just before the drain.
-  const expected = (/** @type {Absence} */ a) => (a.open ? drained.now.includes(a.node) : a.cause.kind === 'member_silent' && wasDrained(drained, a.node, a.from + second))
+  const expected = (/** @type {Absence} */ a) => a.cause.kind === 'member_silent' && wasDrained(drained, a.node, a.from + second) &&
+    (!a.open || wasDrained(drained, a.node, Infinity))
   return all.filter((a) => !a.open || missing(a.node))
     .map((a) => ({ ...a, to: a.open ? Date.parse(at) : a.to, planned: a.cause.severity === 'note' || expected(a) }))
 }
@@ -98,7 +99,7 @@ const statement = (text) => text.replace(/[^.]$/, '$&.')
 function lostWrites(events) {
   const sum = (/** @type {string} */ kind) => events.filter((e) => e.kind === kind).reduce((n, e) => n + (e.count ?? 0), 0)
   const [refused, failed] = [sum('writes_refused'), sum('writes_failed')]
-  return [refused > 0 && `${count(refused, 'write was', 'writes were')} rejected`, failed > 0 && `${count(failed, 'write')} failed`].filter(Boolean).join(', and ')
+  return [refused > 0 && `${count(refused, 'write attempt was', 'write attempts were')} rejected`, failed > 0 && `${count(failed, 'write attempt')} failed`].filter(Boolean).join(', and ')
 }
 
 /** An absence that exceeds an outage by no more than this is no incident of its own. */
@@ -128,6 +129,8 @@ function incidents(timeline, drained) {
     const stopped = timeline.members.every((m) => away.some((a) => a.node === m.id && a.planned && a.from <= o.from + explainedBy))
     if (stopped && !o.open && !incident.crash) return { ...incident, grade: 'note', title: `The cluster was stopped on request for ${lengthOf(o)}` }
     const brief = !o.open && o.to - o.from <= failover
+    const removed = timeline.events.find((e) => e.kind === 'leader_lost' && e.reason === 'removed' && o.nodes?.includes(e.node ?? '') && overlaps(spanOf(e), widened(o, second)))
+    if (removed && !o.open && o.nodes?.length === 1) return { ...incident, grade: brief ? 'note' : 'warn', title: `The leader ${removed.node} was removed, and writes paused for ${lengthOf(o)}` }
     const title = o.open ? `Writes have been unavailable${where} for` : brief && timeline.members.length > 1 && (o.nodes?.length ?? 0) <= 1 ? 'A failover took' : 'Writes were unavailable for'
     return { ...incident, grade: brief ? 'warn' : 'bad', title: `${title} ${o.at_most ? 'at most ' : ''}${lengthOf(o)}` }
   })

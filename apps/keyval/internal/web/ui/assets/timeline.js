@@ -119,10 +119,8 @@ export function open(main) {
     /** @param {Health} health */
     health(health) {
       state.health = health
-      if (fitted && state.timeline && state.place.length < defaultLength()) {
-        state.place = { ...state.place, length: defaultLength() }
-        load()
-      }
+      if (fitted && state.timeline && state.place.length < defaultLength()) state.place = { ...state.place, length: defaultLength() }
+      if (state.timeline) load()
       draw()
     },
     close: () => closed.abort(),
@@ -140,8 +138,8 @@ function zoomedTo(selection) {
 }
 
 /** @param {State} state */
-const drainedIn = ({ health, timeline, lastDay }) => ({
-  now: health?.last?.cluster.members.filter((m) => m.drained).map((m) => m.id) ?? [],
+const drainedIn = ({ drained = [], timeline, lastDay }) => ({
+  now: drained,
   events: [lastDay, timeline].flatMap((t) => t?.events ?? []), // a drain may precede the period
 })
 
@@ -186,7 +184,7 @@ function marks({ timeline, inPeriod }) {
  */
 function summaryView(state, address, followed) {
   const { health, timeline, lastDay } = state
-  const all = recentIncidents(timeline, lastDay, drainedIn(state))
+  const all = recentIncidents(timeline, lastDay, drainedIn(state)).filter((i) => !i.open || !health?.removed) // a removed node misses the others
   const verdict = health?.verdict
   const troubled = verdict && verdict.grade !== 'good'
   return [

@@ -16,6 +16,7 @@ import { day, hour, periodOf, second, stamp } from './period.js'
  * @property {Health} [health]
  * @property {Timeline} [timeline] of the period
  * @property {Timeline} [lastDay] has the incidents that precede the period
+ * @property {string[]} [drained] the members that were drained when lastDay was read, so that it has each drain of that day
  * @property {unknown} [failure] of the last request for the timeline
  * @property {Found} [inPeriod]
  * @property {Found} [inSelection]
@@ -50,6 +51,7 @@ export function loader(state, draw, closed) {
   const running = new Map()
   const now = () => Date.now() + state.skew
   const period = () => periodOf(state.place, now())
+  const drainedNow = () => state.health?.last?.cluster.members.filter((m) => m.drained).map((m) => m.id).sort() ?? []
 
   /** Reports whether a job runs with this input. @param {string} job @param {unknown} input */
   const runs = (job, input) => running.get(job)?.input === JSON.stringify(input)
@@ -79,14 +81,16 @@ export function loader(state, draw, closed) {
     }
   }
   const readLastDay = async (/** @type {AbortSignal} */ signal) => {
-    state.lastDay = await readTimeline(state, `since=${stamp(now() - day)}&points=1`, signal).catch(() => state.lastDay) // readPeriod reports failures
+    const drained = drainedNow()
+    const lastDay = await readTimeline(state, `since=${stamp(now() - day)}&points=1`, signal).catch(() => undefined) // readPeriod reports failures
+    if (lastDay) Object.assign(state, { lastDay, drained })
   }
 
   return (again = false) => {
     const { length, selection, prefix } = state.place
     const shown = [length, period().live || period().to]
     if (!runs('timeline', shown)) void every((length > hour ? 10 : 3) * second, restart('timeline', shown), readPeriod)
-    if (!runs('lastDay', day)) void every(30 * second, restart('lastDay', day), readLastDay)
+    if (!runs('lastDay', drainedNow())) void every(30 * second, restart('lastDay', drainedNow()), readLastDay)
     /** @param {'inPeriod' | 'inSelection'} job @param {unknown} input @param {(() => Span) | undefined} span */
     const follow = (job, input, span) => {
       if (!runs(job, input)) state[job] = undefined
