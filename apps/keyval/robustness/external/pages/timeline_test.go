@@ -95,7 +95,7 @@ func TestIncident(t *testing.T) {
 	p.picture("incident")
 	p.emulate(390, "light")
 	p.click("What changed?")
-	p.until("a phone shows the change", "document.querySelector('.changes .diff').getBoundingClientRect().bottom < innerHeight")
+	p.until("a phone shows the change", "document.querySelector('.changes .diff')?.getBoundingClientRect().bottom < innerHeight")
 	p.picture("incident on a phone")
 	p.emulate(1280, "light")
 
