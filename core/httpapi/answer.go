@@ -21,9 +21,9 @@ import (
 //     takes the result from its own state machine, which applies the same entry, and answers like the leader would.
 
 const (
-	// maxForwardedAnswer fits any one value of the default size. A larger answer would delay the others on the
-	// follower's stream.
-	maxForwardedAnswer = 2 << 20
+	// maxForwardedAnswer is about what a transaction of this API can read, so a follower that lags can answer
+	// those. A larger answer would take most of the memory, and delay the others on the follower's stream.
+	maxForwardedAnswer = 16 << 20
 	// answerCopies is how often an answer is in memory on its way into a stream.
 	answerCopies = 3
 	// itemBytes estimates an item of an answer without its key and its value.

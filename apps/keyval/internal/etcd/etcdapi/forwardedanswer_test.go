@@ -61,13 +61,17 @@ func TestForwardedAnswerCountsTowardMemory(t *testing.T) {
 		sent, answered           bool
 	}{
 		"it fits":                    {values: 1, behind: true, sent: true, answered: true},
-		"it is large":                {values: 17, answered: true},
+		"it is large":                {values: 17, behind: true, sent: true, answered: true},
+		"it is too large":            {values: 129, answered: true},
 		"the leader is full":         {values: 1, fullLeader: true, answered: true},
 		"the follower is full":       {values: 1, fullFollower: true, sent: true, answered: true},
 		"a full follower is behind":  {values: 1, fullFollower: true, behind: true, sent: true},
 		"behind a full leader's log": {values: 1, fullLeader: true, behind: true},
 	} {
 		for _, path := range []string{"batch", "call", "HTTP"} {
+			if path == "HTTP" && c.values*value > 16<<20 { // that API does not read so much
+				continue
+			}
 			t.Run(name+"/"+path, func(t *testing.T) {
 				virtual(t, 0, func(t *testing.T, w *virtualCluster) {
 					w.unbatched = path == "call"
