@@ -355,14 +355,16 @@ func TestOrderedWrites(t *testing.T) {
 		var sending sync.WaitGroup
 		sizes := []int{2 * bulkFrom, 1}
 		for _, size := range sizes {
-			queued := make(chan struct{})
+			began, queued := time.Now(), make(chan struct{})
 			ctx := inorder.NewContext(WithGroup(t.Context(), "a/"), func() { close(queued) })
 			sending.Go(func() {
 				if _, err := link.Do(ctx, n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a/k", Body: make([]byte, size)}); err != nil {
 					t.Error(err)
 				}
 			})
-			<-queued
+			if <-queued; !understood && size == sizes[0] && time.Since(began) < headStart {
+				t.Error("an older leader gets the second write without a head start for the first")
+			}
 		}
 		for _, size := range sizes {
 			if o := <-l.got; len(o.Body) != size || (string(o.Fields) == inorder.Field) != understood {

@@ -30,8 +30,12 @@ const (
 
 // send is [mux.Conn.DoNotify] on an open stream, and records its progress.
 func (s *stream) send(ctx context.Context, o *mux.Operation, queued func()) (mux.Result, error) {
-	if queued != nil && s.conn.Common()[inorder.Header] != nil { // an older leader keeps only the order of a batch
+	if queued != nil && s.conn.Common()[inorder.Header] != nil {
 		o.Fields = append(mux.Fields(inorder.Field), o.Fields...)
+	} else if queued != nil {
+		var ended func()
+		queued, ended = s.pace(queued)
+		defer ended()
 	}
 	s.pending.Add(1)
 	defer s.pending.Add(-1)
