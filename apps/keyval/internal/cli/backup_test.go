@@ -80,7 +80,7 @@ func TestBackupToPublicKeyKeepsOtherFiles(t *testing.T) {
 		}
 		lost, empty, backup := serveInMemory(t), serveInMemory(t), "backup -recipient "+public.String()
 		play(t, lost, step{"put order paid", ""}, step{backup + " b", "^keyval: renamed b to b-earlier-2, .*\nwrote b: .*\n$"}, step{backup + " b", "^keyval: overwrote b"},
-			step{backup + " key", "kept key, because it is not a backup.*\nexit code 1"})
+			step{backup + " key", "kept key, because it is not a backup.*choose another name for the backup\nexit code 1"})
 		play(t, empty, step{backup + " b", "kept b, because it is a backup of another cluster.*\nexit code 1"}, step{backup + " b", "wrote b-CLUSTER1 instead.*\nexit code 1"},
 			step{"backup verify -identity key b", `keys +1\n`})
 		wantFiles(t, "b*", 4)

@@ -17,7 +17,7 @@ func importKeys(prefix string, n int, value string) string {
 func TestUndoIsPrintedOnlyIfItWorks(t *testing.T) {
 	const (
 		lasting = `^deleted.*\nkeyval: to undo this, run: `
-		brief   = `may last only as long as the recent history: for 100000 more revisions.*\n.*to undo this, soon run: `
+		brief   = `may last only as long as the recent history: for 99999 more revisions.*\n.*to undo this, soon run: `
 		lost    = `^keyval: warning: this cannot be undone: .*64KiB.*\ndeleted.*\n$`
 	)
 	for name, tt := range map[string]struct {
@@ -69,7 +69,19 @@ func TestImportPromisesNoUndoThatFails(t *testing.T) {
 	play(t, node, step{"settings history_bytes=64KiB journal_bytes=128KiB", ""},
 		step{importKeys("p/", 70, large), "(?s)may last only.*to undo this, soon run"},
 		step{importKeys("p/ -dry-run", 70, "y"), "cannot be undone"},
-		step{importKeys("p/", 70, "y"), "(?s)cannot be undone.*revision 2\n$"})
+		step{importKeys("p/", 70, "y"), "(?s)cannot be undone.*revision 2\n$"},
+		step{"settings journal_bytes=0 history_revisions=3", ""},
+		step{importKeys("q/ -batch 1", 3, "x"), "(?s)cannot be undone: .*history_revisions.*revisions 3 to 5\n$"})
+}
+
+func TestUndoOfDeletion(t *testing.T) {
+	play(t, serveInMemory(t), step{"put svc/a 1 -ttl 600", ""}, step{"put svc/b 1", ""},
+		step{"del -prefix svc/", "(?s)keys with a lease, .* at least 1\n.*to undo this"},
+		step{"put svc/a 1 -ttl 600", ""}, step{"del -prefix svc/", "keys with a lease.*\ndeleted 1 key.*\n$"},
+		// The user may be allowed to read no more than the undo names.
+		step{"put team/x-2 1", ""}, step{"del -from team/x-1 -to team/x-3", "revert -prefix team/x- -change"},
+		step{"put app/b 1", ""}, step{"del -from app/a -to app0", "revert -prefix app/ -change"},
+		step{"put -- -é 1", ""}, step{"del -from=-à -to=-ü", "revert -prefix=- -change"})
 }
 
 func TestRevertFromArchiveIsOneRevision(t *testing.T) {

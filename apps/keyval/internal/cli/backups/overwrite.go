@@ -17,8 +17,11 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
-// unidentified is the reason to keep a file in age's format that has no label, and that the keys do not decrypt.
-const unidentified = "it is encrypted, and does not tell what it holds"
+// Two of the reasons to keep a file.
+const (
+	unidentified = "it is encrypted, and does not tell what it holds" // it has no label, and the keys do not decrypt it
+	notBackup    = "it is not a backup"
+)
 
 // reasonToKeep says why a file may have data that the backup next lacks, or returns "" if next can replace it.
 func reasonToKeep(ctx context.Context, s *session.Session, file string, next fsm.Description, keys *replace.AgeOptions) string {
@@ -45,7 +48,7 @@ func reasonToKeep(ctx context.Context, s *session.Session, file string, next fsm
 	case len(start) == 0, fsm.BeginsSnapshot(start): // it is damaged
 		return ""
 	}
-	return "it is not a backup"
+	return notBackup
 }
 
 // readStart returns enough of a file for any header.

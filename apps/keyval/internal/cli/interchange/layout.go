@@ -188,6 +188,9 @@ func (t *table) layout(rows [][]cell, lines []int, known hints) (question string
 	}
 	if known.header == unknown {
 		question = fmt.Sprintf("the first row, %s and %s, may be a header, a title or a key", shortened(rows[first][0].text), shortened(rows[first][1].text))
+		if isTitle(rows[first]) { // csv:header would skip only the title
+			question += " (if a header follows it, remove it first)"
+		}
 	}
 	return question, nil
 }
@@ -252,7 +255,7 @@ func column(row []cell, names ...string) int {
 
 // isTitle reports whether a row above the header is a title or a comment rather than data.
 func isTitle(row []cell) bool {
-	return filled(row) <= 1 || strings.HasPrefix(row[0].text, "#")
+	return filled(row) <= 1 || strings.HasPrefix(row[0].text, "# ")
 }
 
 // isSeparatorHint reports whether a row is the sep=; line that Excel puts above a table.

@@ -96,9 +96,13 @@ func (d *deletion) run(ctx context.Context, s *session.Session) error {
 		return cmdline.Usagef("-if-present and -if-revision apply only to a single key")
 	}
 	var undo rewrite.Undo
+	var leased uint64
 	if !single {
 		if undo, err = d.undo(ctx, s, keys); err != nil {
 			return err
+		}
+		if leased = countLeased(ctx, s, keys); leased > 0 {
+			s.Note("warning: an undo does not bring back keys with a lease, of which the range has at least %d", leased)
 		}
 	}
 	if d.dryRun {
@@ -123,7 +127,7 @@ func (d *deletion) run(ctx context.Context, s *session.Session) error {
 	if err := s.Deleted(done, err); err != nil {
 		return s.ExplainMissingKey(ctx, err, client.Linearizable())
 	}
-	if !single && done.Deleted > 0 && s.Format == session.FormatTable && undo.Lost == "" {
+	if !single && done.Deleted > leased && s.Format == session.FormatTable && undo.Lost == "" {
 		err = s.Stdout.Flush()
 		undo.Warn(s)
 		s.Note("%s: %s", undo.Intro(), undoDeletion(s, d.cmd, &d.RangeFlags, done.Revision))
@@ -141,13 +145,26 @@ func (d *deletion) undo(ctx context.Context, s *session.Session, keys client.Ran
 	if errors.Is(err, client.ErrForbidden) {
 		return rewrite.Undo{Lost: "this deletion may be too large to undo: measuring it needs permission to read the keys"}, nil
 	}
-	return limits.UndoOf(size), err
+	return limits.UndoOf(size, 1), err
+}
+
+// countLeased counts the keys with a lease in the largest page of a listing. It never fails the deletion.
+func countLeased(ctx context.Context, s *session.Session, keys client.Range) (n uint64) {
+	for page := range s.List(ctx, keys, client.KeysOnly(), client.PageSize(10_000), client.Linearizable()) {
+		for _, kv := range page.Items {
+			if kv.Lease != "" {
+				n++
+			}
+		}
+		break
+	}
+	return n
 }
 
 // size measures the range. It may return more if even that fits the journal, and less if even that fits nowhere.
 func (d *deletion) size(ctx context.Context, s *session.Session, keys client.Range, limits rewrite.Limits) (fsm.ChangeSize, error) {
 	isPrefix := !d.ByFrom.Given() && !d.ByTo.Given()
-	usage, err := s.Usage(ctx, cmp.Or(d.Prefix, prefixOfRange(&d.RangeFlags)), 1)
+	usage, err := s.Usage(ctx, prefixOfRange(&d.RangeFlags), 1)
 	if err == nil && usage.Total != nil {
 		size := fsm.DeletionOf(fsm.Usage{Keys: usage.Total.Keys, Bytes: usage.Total.Bytes})
 		if size.Note = s.NoteBytes(); isPrefix || size.FitsJournal(limits.JournalBytes) {
@@ -159,7 +176,7 @@ func (d *deletion) size(ctx context.Context, s *session.Session, keys client.Ran
 		for _, kv := range page.Items {
 			rewrite.Add(&size, &kv, nil)
 		}
-		if err != nil || limits.UndoOf(size).Lost != "" {
+		if err != nil || limits.UndoOf(size, 1).Lost != "" {
 			return size, err
 		}
 	}
@@ -208,23 +225,21 @@ func (d *deletion) preview(ctx context.Context, s *session.Session, keys client.
 // undoDeletion returns the command that reverts the deletion of a range. It names a prefix of the range if
 // there is one, because the revert needs permission to read all keys that it looks at.
 func undoDeletion(s *session.Session, cmd *cli.Command, keys *session.RangeFlags, revision uint64) string {
-	folder, words := prefixOfRange(keys), []string{"keyval revert"}
-	if folder = cmp.Or(folder[:strings.LastIndexByte(folder, '/')+1], folder); folder != "" && utf8.ValidString(folder) {
-		words = append(words, session.WithValue("-prefix", folder))
-	} else if keys.Prefix != "" {
-		words = append(words, session.FlagText(keys.ByPrefix))
+	words := []string{"keyval revert"}
+	if prefix := prefixOfRange(keys); prefix != "" {
+		words = append(words, session.WithValue("-prefix", prefix))
 	}
 	return strings.Join(slices.Concat(words, []string{fmt.Sprint("-change r", revision)}, s.ConnectionFlags(cmd)), " ")
 }
 
-// prefixOfRange returns a prefix of all keys between -from and -to.
+// prefixOfRange returns the longest prefix of all keys in the range. One that it derives from -from ends with a
+// whole character.
 func prefixOfRange(keys *session.RangeFlags) string {
-	prefix := keys.ByFrom.Text()
-	whole := strings.HasSuffix(prefix, "/") && keys.ByTo.Text() == api.PrefixEnd(prefix)
-	for !whole && !strings.HasPrefix(keys.ByTo.Text(), prefix) {
+	prefix, to := keys.ByFrom.Text(), keys.ByTo.Text()
+	for prefix != "" && (to == "" || to > api.PrefixEnd(prefix) || !utf8.ValidString(prefix)) {
 		prefix = prefix[:len(prefix)-1]
 	}
-	return prefix
+	return cmp.Or(keys.Prefix, prefix)
 }
 
 // holders returns the clients that would lose a lock or leadership if keys were deleted. Call it

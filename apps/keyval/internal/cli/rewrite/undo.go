@@ -64,20 +64,22 @@ type Undo struct {
 	Brief string // the warning that only the recent history is sure to keep it
 }
 
-// UndoOf compares a change with the limits. A trial afterwards would pass falsely, because the history always
+// UndoOf compares a change, which takes some revisions, with the limits. A trial afterwards would pass falsely, because the history always
 // keeps the newest revision.
-func (l Limits) UndoOf(size fsm.ChangeSize) Undo {
+func (l Limits) UndoOf(size fsm.ChangeSize, revisions uint64) Undo {
 	needed := size.HistoryBytes()
 	switch {
 	case size.FitsJournal(l.JournalBytes):
 		return Undo{}
 	case size.Keys > fsm.MaxRevertKeys:
 		return Undo{Lost: fmt.Sprintf("this cannot be undone: one revert covers at most %s", session.KeyCount(fsm.MaxRevertKeys))}
+	case revisions >= l.HistoryRevisions:
+		return Undo{Lost: fmt.Sprintf("this cannot be undone: the history keeps too few revisions (the setting history_revisions is %d)", l.HistoryRevisions)}
 	case needed > l.HistoryBytes:
 		return Undo{Lost: fmt.Sprintf("this cannot be undone: the old versions exceed the %s that the history keeps (the setting history_bytes)", bytesize.Format(int64(l.HistoryBytes)))}
 	}
 	return Undo{Brief: fmt.Sprintf("the undo may last only as long as the recent history: for %d more revisions, or until %s more has been replaced",
-		l.HistoryRevisions, bytesize.Format(int64(l.HistoryBytes-needed)))}
+		l.HistoryRevisions-revisions, bytesize.Format(int64(l.HistoryBytes-needed)))}
 }
 
 // Intro returns the words before the command that undoes the change.
