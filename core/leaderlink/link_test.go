@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -343,7 +344,8 @@ func TestLargeWriteGetsItsOwnStream(t *testing.T) {
 	}
 }
 
-// Ordered writes share one stream whatever their size. Only a leader that understands their field gets it.
+// Ordered writes share one stream whatever their size. Only a leader that understands their field gets it,
+// and only for that one are they pipelined.
 func TestOrderedWrites(t *testing.T) {
 	for _, understood := range []bool{true, false} {
 		l := newLeader(t)
@@ -353,26 +355,26 @@ func TestOrderedWrites(t *testing.T) {
 		defer link.Close()
 		link.stalled.Store(new(time.Now()))
 		var sending sync.WaitGroup
-		sizes := []int{2 * bulkFrom, 1}
-		for _, size := range sizes {
-			began, queued := time.Now(), make(chan struct{})
-			ctx := inorder.NewContext(WithGroup(t.Context(), "a/"), func() { close(queued) })
+		for _, size := range []int{2 * bulkFrom, 1} {
+			var queued atomic.Bool
+			ctx := inorder.NewContext(WithGroup(t.Context(), "a/"), func() { queued.Store(true) })
 			sending.Go(func() {
 				if _, err := link.Do(ctx, n.peer, &mux.Operation{Method: http.MethodPut, Target: "/key/a/k", Body: make([]byte, size)}); err != nil {
 					t.Error(err)
 				}
 			})
-			if <-queued; !understood && size == sizes[0] && time.Since(began) < headStart {
-				t.Error("an older leader gets the second write without a head start for the first")
-			}
-		}
-		for _, size := range sizes {
 			if o := <-l.got; len(o.Body) != size || (string(o.Fields) == inorder.Field) != understood {
 				t.Errorf("got %d bytes with the fields %q; want %d, marked: %t", len(o.Body), o.Fields, size, understood)
 			}
+			for understood && !queued.Load() { // before the answer
+				time.Sleep(time.Millisecond)
+			}
 			l.answer(http.StatusOK, "")
+			if sending.Wait(); queued.Load() != understood {
+				t.Errorf("the next write may follow before the answer: %t, want %t", queued.Load(), understood)
+			}
 		}
-		if sending.Wait(); len(l.headers) != 1 {
+		if len(l.headers) != 1 {
 			t.Errorf("got %d streams, want 1", len(l.headers))
 		}
 	}

@@ -32,10 +32,8 @@ const (
 func (s *stream) send(ctx context.Context, o *mux.Operation, queued func()) (mux.Result, error) {
 	if queued != nil && s.conn.Common()[inorder.Header] != nil {
 		o.Fields = append(mux.Fields(inorder.Field), o.Fields...)
-	} else if queued != nil {
-		var ended func()
-		queued, ended = s.pace(queued)
-		defer ended()
+	} else {
+		queued = nil // an older leader could swap pipelined writes, so each waits for the one before it
 	}
 	s.pending.Add(1)
 	defer s.pending.Add(-1)

@@ -36,8 +36,6 @@ type stream struct {
 	pending  atomic.Int32 // operations whose callers wait
 	silence  atomic.Int32 // consecutive checks at which a result was due, and none had come
 	answered atomic.Bool  // a result has come since the last [Link.Ping]
-
-	burst atomic.Pointer[time.Time] // see pace
 }
 
 // streamTo returns the stream to a leader, or one that is being opened.
