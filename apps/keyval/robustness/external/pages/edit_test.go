@@ -215,6 +215,25 @@ func TestNewKeyNeedsAName(t *testing.T) {
 	}
 }
 
+// Over HTTP/1.1 the page polls. Without its timers of half a second or more, it must still show each change.
+func TestChangesAppearPromptly(t *testing.T) {
+	c := start(t, 1)
+	node := c.Endpoints()[0]
+	ask(t, "PUT", node+"/key/motd", "hello")
+	p := open(t, page(c, 0, "cluster"))
+	p.sees("The only member is healthy")
+	p.eval(`{
+		const [later, send] = [setTimeout, fetch]
+		window.polls = 0
+		window.setTimeout = (f, ms) => (ms < 500 ? later(f, ms) : 0)
+		window.fetch = (url, init) => send(url, init).finally(() => { if (String(url).includes('/watch?key=')) polls++ })
+		location.hash = '#/keys/?key=motd'
+	}`)
+	p.until("a poll has found nothing", "polls > 0")
+	ask(t, "PUT", node+"/key/motd", "goodbye")
+	p.sees("goodbye")
+}
+
 func TestNavigationKeepsTypedText(t *testing.T) {
 	c := start(t, 1)
 	node := c.Endpoints()[0]

@@ -10,7 +10,8 @@ import { call, Problem, sleep } from './api.js'
 const [loaded] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType('navigation'))
 const multiplexed = /^h[23]/.test(loaded?.nextHopProtocol ?? '')
 
-const idleInterval = 1000 // ms between polls that fail, or that neither wait nor find anything
+const retryInterval = 1000 // ms
+const idleInterval = 300 // between polls that neither wait nor find anything, so the delay of a change
 const busyInterval = 100
 
 /**
@@ -60,7 +61,7 @@ export async function follow(keys, signal, deliver) {
       }
       if (err.status >= 400 && err.status < 500 && err.status !== 429) throw err
       deliver({ type: 'disconnect', reason: err.message })
-      await sleep(idleInterval, signal)
+      await sleep(retryInterval, signal)
     }
   }
 }

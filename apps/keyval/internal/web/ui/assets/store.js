@@ -149,7 +149,7 @@ export async function waitForChange(keys, revision, signal) {
       if (!lacksQuorum(err)) throw err
       await sleep(1000, signal) // the node refuses watches until it has a leader again
     }
-    while (document.hidden && !signal.aborted) await sleep(1000, signal)
+    while (document.hidden && !signal.aborted) await sleep(300, signal)
   }
 }
 

@@ -61,8 +61,8 @@ export function showKey(panel, key, back) {
         Object.assign(state, { item, loaded: true, failure: undefined, past: known })
         chooseVersions(state)
         draw()
-        if (known) await waitForChange(`key=${escape(key)}`, revision, signal)
         await sleep(known ? 300 : 2000, signal)
+        if (known) await waitForChange(`key=${escape(key)}`, revision, signal)
       } catch (err) {
         if (signal.aborted) return
         state.failure = err
