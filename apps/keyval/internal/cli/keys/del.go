@@ -150,11 +150,9 @@ func (d *deletion) undo(ctx context.Context, s *session.Session, keys client.Ran
 
 // countLeased counts the keys with a lease in the largest page of a listing. It never fails the deletion.
 func countLeased(ctx context.Context, s *session.Session, keys client.Range) (n uint64) {
-	for page := range s.List(ctx, keys, client.KeysOnly(), client.PageSize(10_000), client.Linearizable()) {
-		for _, kv := range page.Items {
-			if kv.Lease != "" {
-				n++
-			}
+	for page, err := range s.List(ctx, keys, client.KeysOnly(), client.PageSize(10_000), client.Linearizable()) {
+		if err == nil {
+			n = uint64(len(slices.DeleteFunc(page.Items, func(kv api.KeyValue) bool { return kv.Lease == "" })))
 		}
 		break
 	}
