@@ -138,7 +138,8 @@ func (n *node) expireCertificate(signer *node) {
 	name, key := n.nameAndKey()
 	ended := signer.forgeFor(key, nodeFrom(-time.Hour, -time.Minute, name))
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ended.Certificate[0]})
-	if err := os.WriteFile(own.Folder(n.security()).Cert(), text, 0o600); err != nil {
+	file := own.Folder(n.security()).Cert() // a running node must not find it half written
+	if err := errors.Join(os.WriteFile(file+".new", text, 0o600), os.Rename(file+".new", file)); err != nil {
 		n.c.t.Fatal(err)
 	}
 }
