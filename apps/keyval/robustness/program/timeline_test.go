@@ -93,7 +93,7 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	if n := len(all.Outages); n == 0 || !all.Outages[n-1].Until.IsZero() {
 		t.Fatalf("no lasting outage without a quorum:\n%s", table)
 	}
-	wantText(t, table, next.id+" can reach no leader: ", second.id+" became unreachable from "+next.id, "writes: there was no leader")
+	wantText(t, table, next.id+" can reach no leader: ", second.id+" became unreachable from "+next.id, "write attempts: there was no leader")
 
 	c.startAll(dead, second)
 	c.leader().put("back", "again")
