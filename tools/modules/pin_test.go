@@ -249,8 +249,8 @@ func TestStandaloneChecksTests(t *testing.T) {
 		return w.standalone(t.Context(), t.TempDir())
 	}
 	f.check(check("base", "_ = base.New(1)"))
-	f.fails(check("base", "_ = base.Missing"), "mid: the tests do not compile")
-	f.fails(check("unrequired", ""), "mid: the tests do not compile")
+	f.fails(check("base", "_ = base.Missing"), "mid: a package or its tests do not compile")
+	f.fails(check("unrequired", ""), "mid: a package or its tests do not compile")
 }
 
 func TestTidyCheckFindsSecondVersion(t *testing.T) {
