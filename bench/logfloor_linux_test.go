@@ -144,7 +144,7 @@ func floorOpener(flags int) logstore.Opener {
 
 func aligned(size int) []byte {
 	b := make([]byte, size+floorBlock)
-	return b[floorBlock-int(uintptr(unsafe.Pointer(&b[0]))%floorBlock):][:size] //nolint:gosec // only the address is used
+	return b[floorBlock-int(uintptr(unsafe.Pointer(&b[0]))%floorBlock):][:size]
 }
 
 func (s *floorStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
@@ -154,7 +154,7 @@ func (s *floorStore) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		record = binary.LittleEndian.AppendUint64(record, l.Index)
 		record = binary.LittleEndian.AppendUint64(record, l.Term)
-		record = binary.LittleEndian.AppendUint32(record, uint32(len(l.Data))) //nolint:gosec // short
+		record = binary.LittleEndian.AppendUint32(record, uint32(len(l.Data)))
 		record = append(append(record, l.Data...), l.Extensions...)
 	}
 	if err := s.write(record); err != nil {

@@ -166,7 +166,7 @@ func (c *Client) CheckRestore(ctx context.Context, size, expandedSize uint64, o 
 }
 
 func newRestorePath() string {
-	return "/restore/" + strconv.FormatUint(1+rand.Uint64N(1<<63), 10) //nolint:gosec // to tell restores apart
+	return "/restore/" + strconv.FormatUint(1+rand.Uint64N(1<<63), 10)
 }
 
 // stage uploads a backup to the cluster and returns its size.

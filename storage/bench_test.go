@@ -55,7 +55,7 @@ func compareAppends(b *testing.B, all []contestant) {
 	data := make([]byte, 256)
 	for index := uint64(1); b.Loop(); index++ {
 		for n := range stores {
-			i := (int(index) + n) % len(stores) //nolint:gosec // rotate which store goes first
+			i := (int(index) + n) % len(stores)
 			took[i] = append(took[i], timeAppend(b, stores[i], &raft.Log{Index: index, Term: 1, Data: data}))
 		}
 	}

@@ -196,7 +196,7 @@ func (c costs) run(ctx context.Context, node *servers.Cluster, what string, runs
 	before := node.Nodes[0].CPU()
 	for range runs {
 		var stderr bytes.Buffer
-		cmd := exec.CommandContext(ctx, program, args...) //nolint:gosec // the user chose the program
+		cmd := exec.CommandContext(ctx, program, args...)
 		if cmd.Stderr = &stderr; cmd.Run() != nil {
 			return fmt.Errorf("%s failed: %s", cmd, &stderr)
 		}

@@ -143,7 +143,7 @@ func (f *schemaField) covers(value []byte) bool {
 		return f.message.covers(message)
 	case f.enum != nil:
 		n, _ := protowire.ConsumeVarint(value)
-		return f.enum[protoreflect.EnumNumber(n)] != 0 //nolint:gosec // protobuf truncates it too
+		return f.enum[protoreflect.EnumNumber(n)] != 0
 	}
 	return true
 }

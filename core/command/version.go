@@ -56,7 +56,7 @@ func (f *schemaField) enumVersion(field []byte) (version uint32) {
 	for len(values.rest) > 0 {
 		value, n := protowire.ConsumeVarint(values.rest)
 		values.skip(n)
-		version = max(version, f.enum[protoreflect.EnumNumber(value)]) //nolint:gosec // protobuf truncates it too
+		version = max(version, f.enum[protoreflect.EnumNumber(value)])
 	}
 	return version
 }

@@ -105,7 +105,7 @@ func matches(hash, password string) bool {
 		return false
 	}
 	if h, err := parse(hash); err == nil {
-		got := argon2.IDKey(normalize(password), h.salt, h.passes, h.memory, h.lanes, uint32(len(h.hash))) //nolint:gosec // parse bounds it
+		got := argon2.IDKey(normalize(password), h.salt, h.passes, h.memory, h.lanes, uint32(len(h.hash)))
 		return subtle.ConstantTimeCompare(got, h.hash) == 1
 	}
 	return bcrypt.CompareHashAndPassword([]byte(hash), []byte(password)) == nil

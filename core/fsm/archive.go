@@ -169,11 +169,11 @@ func appendArchive(b []byte, a *pb.Archive) []byte {
 	b = appendStrings(b, 'R', []string{a.GetName(), a.GetError(), a.GetVerifyError()})
 	b = appendFrame(appendFrame(b, 'k', uint64(a.GetKeepSeconds())), 'i', uint64(a.GetIntervalSeconds()))
 	for _, ms := range []int64{a.GetStartedMs(), a.GetFromMs(), a.GetToMs(), a.GetLastGapMs(), a.GetVerifiedMs()} {
-		b = appendFrame(b, 't', uint64(ms)) //nolint:gosec // only hashed
+		b = appendFrame(b, 't', uint64(ms))
 	}
 	if e := a.GetEarlier(); e != nil {
 		b = appendStrings(b, 'E', []string{e.GetClusterId()})
-		b = appendFrame(appendFrame(b, 'r', e.GetRevision()), 't', uint64(e.GetTimeMs())) //nolint:gosec // only hashed
+		b = appendFrame(appendFrame(b, 'r', e.GetRevision()), 't', uint64(e.GetTimeMs()))
 	}
 	return b
 }

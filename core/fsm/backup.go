@@ -35,7 +35,7 @@ func (s *State) stage(c *pb.StageBackup) error {
 	st := &s.staged
 	if c.GetId() == st.id && c.GetOffset() < st.size {
 		at, found := slices.BinarySearchFunc(st.parts, c.GetOffset(), func(p stagedPart, offset uint64) int {
-			return int(p.offset) - int(offset) //nolint:gosec // they fit in memory
+			return int(p.offset) - int(offset)
 		})
 		if found && bytes.Equal(st.parts[at].data, c.GetPart()) {
 			return nil

@@ -74,7 +74,7 @@ func (n *note) bytes() uint64 { return uint64(len(n.value().author) + len(n.valu
 
 // hash covers only the length of the note, so that it is cheap enough for every write.
 func (st *stamp) hash() uint64 {
-	return mix(mix(st.revision, uint64(st.time)), st.note.bytes()) //nolint:gosec // only hashed
+	return mix(mix(st.revision, uint64(st.time)), st.note.bytes())
 }
 
 // mix combines two numbers into a hash.

@@ -221,7 +221,7 @@ func (c *cluster) hashed() *cluster {
 	}
 	for _, a := range c.announced {
 		b = appendStrings(appendFrame(b, 'A', a.GetEtcdId()), 'P', a.GetPeerUrls())
-		b = appendFrame(b, 't', uint64(a.GetTimeMs())) //nolint:gosec // only hashed
+		b = appendFrame(b, 't', uint64(a.GetTimeMs()))
 		if a.GetLearner() {
 			b = appendFrame(b, 'o', 1)
 		}

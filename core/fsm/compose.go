@@ -206,7 +206,7 @@ func (c *Composer) End(leases []Lease) error {
 		if ms := l.TTL.Milliseconds(); l.ID == 0 || ms <= 0 || ms > maxTTL || c.state.leases.exists(l.ID) {
 			return fmt.Errorf("invalid lease %d with TTL %v", l.ID, l.TTL)
 		}
-		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1, owner: l.Owner}) //nolint:gosec // it is positive
+		c.state.addLease(lease{id: l.ID, ttl: uint64(l.TTL.Milliseconds()), generation: 1, owner: l.Owner})
 	}
 	for id := range c.attached {
 		if !c.state.leases.exists(id) {

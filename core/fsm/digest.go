@@ -47,7 +47,7 @@ func DigestKeys(open func() (io.Reader, error), visit func(KeyDigest) error) (si
 	if err == nil && m.keys != d.Keys {
 		err = fmt.Errorf("%w: it has %d keys, not %d", ErrSnapshot, m.keys, d.Keys)
 	}
-	return m.bytes + uint64(d.Leases)*leaseBytes, err //nolint:gosec // a count
+	return m.bytes + uint64(d.Leases)*leaseBytes, err
 }
 
 // lastChanges returns the last change of each key in a snapshot's history, in key order.
@@ -118,6 +118,6 @@ func (m *digestMerger) emit(k KeyDigest) error {
 		return nil
 	}
 	m.keys++
-	m.bytes += uint64(k.Bytes) //nolint:gosec // a size
+	m.bytes += uint64(k.Bytes)
 	return m.visit(k)
 }

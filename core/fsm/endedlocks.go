@@ -13,7 +13,7 @@ import (
 // package recipes, or one of etcd's clients, which name it after the lease.
 func isLock(key string, lease uint64) bool {
 	return strings.HasPrefix(key, "_locks/") || strings.HasPrefix(key, "_elections/") ||
-		strings.HasSuffix(key, "/"+strconv.FormatInt(int64(lease), 16)) //nolint:gosec // etcd's ids are signed
+		strings.HasSuffix(key, "/"+strconv.FormatInt(int64(lease), 16))
 }
 
 // endedLocks returns the sorted keys of the locks in a backup that s no longer has.

@@ -41,7 +41,7 @@ func sortEdits(q *queue[edit], base int, positions iter.Seq[int], selected func(
 	var all []keyed
 	for i := range positions {
 		if e := q.at(i); selected(e) {
-			all = append(all, keyed{e.key(), uint32(i - base)}) //nolint:gosec // the budget allows far fewer edits
+			all = append(all, keyed{e.key(), uint32(i - base)})
 		}
 	}
 	slices.SortFunc(all, func(a, b keyed) int { return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.at, b.at)) })

@@ -236,7 +236,7 @@ func (rs *restorer) edit(m *snapshotpb.Change) error {
 	if !validBefore || !validAfter || m.GetClass() >= uint32(classes) || e.before.empty() && e.after.empty() || len(m.GetKey()) == 0 {
 		return errJournal
 	}
-	c := class(m.GetClass()) //nolint:gosec // it is below classes
+	c := class(m.GetClass())
 	if q := &rs.journal.classes[c]; q.len > 0 && !rs.follows(m.GetStamp(), &q.at(q.len-1).stamp) {
 		return errJournal
 	}

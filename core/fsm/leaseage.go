@@ -23,7 +23,7 @@ func (a leaseAge) hash(id uint64) uint64 {
 	if a == (leaseAge{}) {
 		return 0
 	}
-	return mix(id, mix(uint64(a.inherited), a.elapsed)) //nolint:gosec // only hashed
+	return mix(id, mix(uint64(a.inherited), a.elapsed))
 }
 
 // leaseMarks are the high-water marks of all leases. They are zero before version 11.

@@ -106,7 +106,7 @@ func (c *clock) discardedAt(wall int64) *restoreGap {
 }
 
 func (p period) hash() uint64 {
-	return mix(mix(p.first, p.last), mix(uint64(p.since), uint64(p.until))) //nolint:gosec // only hashed
+	return mix(mix(p.first, p.last), mix(uint64(p.since), uint64(p.until)))
 }
 
 func (p period) message() *snapshotpb.Period {

@@ -110,7 +110,7 @@ func newRecord(key []byte, f fields) record {
 	_, _ = sum.Write(b) // never fails
 	_, _ = sum.Write(plain)
 	r := recordOf(append(binary.LittleEndian.AppendUint64(b, sum.Sum64()), packed.data...))
-	r.plain = uint32(len(b) + len(plain)) //nolint:gosec // see maxValue
+	r.plain = uint32(len(b) + len(plain))
 	return r
 }
 
@@ -119,7 +119,7 @@ func plainRecord(key []byte, f fields) record {
 }
 
 func recordOf(b []byte) record {
-	return record{data: unsafe.Pointer(unsafe.SliceData(b)), length: uint32(len(b))} //nolint:gosec // see maxValue
+	return record{data: unsafe.Pointer(unsafe.SliceData(b)), length: uint32(len(b))}
 }
 
 // headLen returns the length of a record without its value.

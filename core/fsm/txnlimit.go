@@ -103,7 +103,7 @@ func (s *State) visitLimit() int {
 	if !s.since(version5) {
 		return maxCompared
 	}
-	return max(minVisits, int(s.keys)) //nolint:gosec // they are in memory
+	return max(minVisits, int(s.keys))
 }
 
 // itemsIn returns the number of keys that an answer holds from ranges.

@@ -116,7 +116,7 @@ func (v *View) Deleted() iter.Seq[string] {
 func (v *View) Leases() iter.Seq[Lease] {
 	return func(yield func(Lease) bool) {
 		for _, l := range v.leases {
-			ttl := time.Duration(l.ttl) * time.Millisecond //nolint:gosec // at most maxTTL
+			ttl := time.Duration(l.ttl) * time.Millisecond
 			if !yield(Lease{ID: l.id, TTL: ttl, Generation: l.generation, Owner: l.owner}) {
 				return
 			}

@@ -294,7 +294,7 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	b := strconv.AppendUint(append(slices.Grow(*body, size), `{"revision":`...), page.Revision, 10)
 	b = appendList(append(b, `,"changes":`...), page.Changes, func(b []byte, c *fsm.Change) []byte { return appendChange(b, c, q.keysOnly) })
 	if next := page.Next; next.Revision != 0 {
-		b = q.appendCursor(b, query.After, next.Revision, uint64(next.N), next.Key) //nolint:gosec // N is a count
+		b = q.appendCursor(b, query.After, next.Revision, uint64(next.N), next.Key)
 	}
 	if len(page.Restores) > 0 {
 		b = appendList(append(b, `,"restores":`...), page.Restores, appendRestore)

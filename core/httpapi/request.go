@@ -90,7 +90,7 @@ func (p *parameters) revision() uint64 {
 
 // limit returns the limit parameter, or 0 for the default.
 func (p *parameters) limit() int {
-	return int(p.number("limit", "a number of keys from 1 to "+strconv.Itoa(maxPage), 1, maxPage)) //nolint:gosec // it is at most maxPage
+	return int(p.number("limit", "a number of keys from 1 to "+strconv.Itoa(maxPage), 1, maxPage))
 }
 
 var rangeParams = []string{"prefix", "from", "to"}

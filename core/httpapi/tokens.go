@@ -138,7 +138,7 @@ func (h *Handler) makeToken(w *response, n newToken) proposal {
 			now := h.opts.Now()
 			t.SecretHash, t.CreatedMs = hash, now.UnixMilli() //nolint:forbidigo // nodes have no other clock in common
 			if n.ttl > 0 {
-				t.EndsMs = t.GetCreatedMs() + int64(n.ttl)*1000 //nolint:gosec // it is checked
+				t.EndsMs = t.GetCreatedMs() + int64(n.ttl)*1000
 			}
 			return command.AddToken(t), nil
 		},
@@ -303,7 +303,7 @@ func (h *Handler) setLoginCookie(w http.ResponseWriter, r *http.Request, token s
 	_, _ = rand.Read(key) // it never fails
 	sealed := loginCipher(key).Seal(nil, nil, []byte(token), nil)
 	w.Header().Set(api.HeaderLoginKey, base64.RawURLEncoding.EncodeToString(key))
-	setCookie(w, r, h.cookieName(r), base64.RawURLEncoding.EncodeToString(sealed), int(ttl)) //nolint:gosec // checkTokenTTL bounds it
+	setCookie(w, r, h.cookieName(r), base64.RawURLEncoding.EncodeToString(sealed), int(ttl))
 }
 
 // clearLoginCookie deletes the cookie that r has the key for. A request without the key deletes

@@ -9,7 +9,7 @@ import (
 
 // HeaderCredential accompanies [api.HeaderUser], and identifies the credential that the follower has
 // checked.
-const HeaderCredential = "Keyval-Credential" //nolint:gosec // a name
+const HeaderCredential = "Keyval-Credential"
 
 var (
 	userField       = []byte("\n" + api.HeaderUser + ": ")

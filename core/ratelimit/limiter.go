@@ -123,7 +123,7 @@ func (p Place) End() {
 func (c *client) take(perSecond uint64) time.Duration {
 	now, limit := time.Now(), rate.Limit(perSecond)
 	if c.tokens == nil || c.tokens.Limit() != limit {
-		c.tokens = rate.NewLimiter(limit, int(perSecond)) //nolint:gosec // no limit is near what an int holds
+		c.tokens = rate.NewLimiter(limit, int(perSecond))
 	}
 	r := c.tokens.ReserveN(now, 1)
 	wait := r.DelayFrom(now)

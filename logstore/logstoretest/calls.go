@@ -68,7 +68,7 @@ func (c call) entry(index uint64) *raft.Log {
 	case uniform:
 		l.Data = c.noise(r, c.Size)
 	case rising:
-		l.Data = c.noise(r, max(0, c.Size-int(c.High-index))) //nolint:gosec // a batch is short
+		l.Data = c.noise(r, max(0, c.Size-int(c.High-index)))
 	default:
 		l.Data = c.noise(r, r.IntN(c.Size+1))
 		if r.IntN(3) == 0 {

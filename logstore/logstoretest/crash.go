@@ -304,7 +304,7 @@ func (k *crashKit) figures() {
 			}
 		}
 	}
-	f, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644) //nolint:gosec // meant to be world-readable
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err == nil {
 		_, err = f.Write(lines.Bytes()) // a single write, because other processes may append too
 		err = errors.Join(err, f.Close())

@@ -160,7 +160,7 @@ func restartsAfter(f fault) bool {
 // candidates returns the trials of the step that are new.
 func (e *explorer) candidates() (all []trial) {
 	s, restarts := e.step, e.k.promises&SafeRestart != 0
-	size := fmt.Sprint(bits.Len(uint(s.count/64)), bits.Len(uint(s.count*s.size>>18)), s.count%1000 == 0) //nolint:gosec // they are positive
+	size := fmt.Sprint(bits.Len(uint(s.count/64)), bits.Len(uint(s.count*s.size>>18)), s.count%1000 == 0)
 	add := func(signature, variant string, t trial, steps ...[]step) {
 		if signature = fmt.Sprint(min(s.kind, stepReplace), signature); !e.large {
 			e.common[signature] = true

@@ -82,7 +82,7 @@ func (p *planner) vote() {
 }
 
 func (p *planner) append(count, size int, l layout) {
-	c := call{Kind: stepAppend, Term: p.term, Seed: p.Uint64(), Low: p.next, High: p.next + uint64(count) - 1, Size: size, Layout: l} //nolint:gosec // it is positive
+	c := call{Kind: stepAppend, Term: p.term, Seed: p.Uint64(), Low: p.next, High: p.next + uint64(count) - 1, Size: size, Layout: l}
 	p.calls, p.next = append(p.calls, c), c.High+1
 }
 
@@ -90,7 +90,7 @@ func (p *planner) append(count, size int, l layout) {
 func (p *planner) aligned(slots []slot, at int) int {
 	round, kind := pick[uint64](p.Rand, 16, 64, 100, 256, 1000, 1024), p.IntN(6)
 	for i := at; i > at*3/4 && i < len(slots); i-- {
-		if kind == 0 && slots[i].step != slots[i-1].step || kind == 1 && slots[i].index%round == 0 || kind == 2 && uint64(i)%round == 0 { //nolint:gosec // it is positive
+		if kind == 0 && slots[i].step != slots[i-1].step || kind == 1 && slots[i].index%round == 0 || kind == 2 && uint64(i)%round == 0 {
 			return i
 		}
 	}

@@ -66,7 +66,7 @@ func prefixUnreadable(l *lab) error {
 	steps := []func(logstore.Store) error{storingInBatches(logs)}
 	first, next := uint64(1), uint64(len(logs))+1
 	for i, cut := range []uint64{1, 4, 77} {
-		from, appended := first, entry(next+uint64(i), 1) //nolint:gosec // it is an index
+		from, appended := first, entry(next+uint64(i), 1)
 		first = cut + 1
 		gone := func(s logstore.Store) error {
 			for _, e := range logs[:cut] {

@@ -319,7 +319,7 @@ func (j *judgement) done() {
 	}
 	_ = j.children.close() // the exit status doesn't matter once all rules have passed
 	for i, found := range j.seeds {
-		j.verdict.add(j.First+uint64(i), found) //nolint:gosec // it is an index
+		j.verdict.add(j.First+uint64(i), found)
 	}
 	slices.SortStableFunc(j.verdict.Crashes, func(a, b CrashResult) int {
 		return slices.Index(crashNames(), a.Part) - slices.Index(crashNames(), b.Part)
@@ -337,7 +337,7 @@ func (j *judgement) done() {
 func (j *judgement) crash(i int) {
 	k := &crashKit{
 		child: launchAgain(scorecardChild(j.store)), open: j.store.Open, label: j.store.Name + "/scorecard", tmp: j.tmp, shrinkTime: shrinkTime,
-		promises: SafeRestart | FailStop | AtomicVote, cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit, //nolint:gosec // it is an index
+		promises: SafeRestart | FailStop | AtomicVote, cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit,
 	}
 	if i == 0 {
 		k.cutCount, k.large = max(j.Cuts, fullCuts), true

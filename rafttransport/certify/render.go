@@ -100,7 +100,7 @@ const (
 
 // readDocs returns the contents of file, or an error if it lacks the markers.
 func readDocs(file string) (string, error) {
-	text, err := os.ReadFile(file) //nolint:gosec // it is the user's
+	text, err := os.ReadFile(file)
 	if err != nil {
 		return "", err
 	}
@@ -115,7 +115,7 @@ func readDocs(file string) (string, error) {
 func writeDocs(file, text string, c Card) error {
 	before, rest, _ := strings.Cut(text, docsBegin)
 	_, after, _ := strings.Cut(rest, docsEnd)
-	return os.WriteFile(file, []byte(before+docsBegin+"\n"+c.markdown()+docsEnd+after), 0o644) //nolint:gosec // docs are public
+	return os.WriteFile(file, []byte(before+docsBegin+"\n"+c.markdown()+docsEnd+after), 0o644)
 }
 
 // markdown returns a table of all transports and tables of the rules they break.

@@ -63,8 +63,8 @@ func seal(logs []*raft.Log, version byte) []*raft.Log {
 }
 
 func appendTime(b []byte, t time.Time) []byte {
-	b = binary.BigEndian.AppendUint64(b, uint64(t.Unix()))          //nolint:gosec // only the bits matter
-	return binary.BigEndian.AppendUint32(b, uint32(t.Nanosecond())) //nolint:gosec // below 1e9
+	b = binary.BigEndian.AppendUint64(b, uint64(t.Unix()))
+	return binary.BigEndian.AppendUint32(b, uint32(t.Nanosecond()))
 }
 
 // trailerVersion returns the version of the trailer of l, if it has one.
@@ -96,7 +96,7 @@ func unseal(l *raft.Log) error {
 	e.Extensions = l.Extensions[:body:body]
 	if version == timedTrailer {
 		seconds, nanos := binary.BigEndian.Uint64(l.Extensions[body:]), binary.BigEndian.Uint32(l.Extensions[body+8:])
-		if at := time.Unix(int64(seconds), int64(nanos)); !at.Equal(e.AppendedAt) { //nolint:gosec // only the bits matter
+		if at := time.Unix(int64(seconds), int64(nanos)); !at.Equal(e.AppendedAt) {
 			e.AppendedAt = at
 		}
 	}

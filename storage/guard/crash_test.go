@@ -213,7 +213,7 @@ func checkAfterCrash(t *testing.T, life []step, disk logstore.Store, d *fakeDisk
 // TestCrashInRandomSequences does the same with random sequences of operations.
 func TestCrashInRandomSequences(t *testing.T) {
 	for seed := range uint64(400) {
-		r := rand.New(rand.NewPCG(seed, 1)) //nolint:gosec // deterministic
+		r := rand.New(rand.NewPCG(seed, 1))
 		life := randomLife(r)
 		synctest.Test(t, func(t *testing.T) {
 			disk, d := memstore.New(), newFakeDisk()

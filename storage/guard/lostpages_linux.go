@@ -54,7 +54,7 @@ func unwrittenExtents(f *os.File) (all []extent) {
 	for start := int64(0); ; {
 		m := &fiemap{start: start, length: math.MaxInt64 - start}
 		m.count = uint32(len(m.extents))
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlFiemap, uintptr(unsafe.Pointer(m))) //nolint:gosec // package unix has no wrapper
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlFiemap, uintptr(unsafe.Pointer(m))) // package unix has no wrapper
 		if errno != 0 {
 			return all
 		}

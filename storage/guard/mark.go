@@ -106,7 +106,7 @@ func encodeRecord(r record, number uint64) []byte {
 	for _, n := range []uint64{r.low, r.high, r.highTerm, r.current, r.vote, r.damaged} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
-	b = binary.BigEndian.AppendUint16(b, uint16(len(r.sums))) //nolint:gosec // at most maxSpans
+	b = binary.BigEndian.AppendUint16(b, uint16(len(r.sums)))
 	for _, s := range r.sums {
 		b = binary.BigEndian.AppendUint64(b, s.from)
 		b = binary.BigEndian.AppendUint64(b, s.to)
@@ -187,7 +187,7 @@ func decodeMark(b []byte) (foundMark, error) {
 	return found, nil
 }
 
-func slotAt(number uint64) int { return blockSize * int(1+number%2) } //nolint:gosec // 1 or 2
+func slotAt(number uint64) int { return blockSize * int(1+number%2) }
 
 // mark is an open file. It is not safe for concurrent use.
 type mark struct {

@@ -68,7 +68,7 @@ func detachedSum(l *raft.Log) uint32 {
 	return entrySum(&e, plainTrailer, 0)
 }
 
-func sumAt(index uint64) int { return int(index%sumSlots) * sumSlotSize } //nolint:gosec // below sumSlots
+func sumAt(index uint64) int { return int(index%sumSlots) * sumSlotSize }
 
 func (o *opening) sumPath() string { return filepath.Join(o.dir, sumFileName) }
 

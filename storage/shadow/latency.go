@@ -46,14 +46,14 @@ const (
 	perOctave  = 1 << octaveBits
 )
 
-func (h *histogram) add(d time.Duration) { h[bucket(uint64(max(d, 0)))].Add(1) } //nolint:gosec // it is not negative
+func (h *histogram) add(d time.Duration) { h[bucket(uint64(max(d, 0)))].Add(1) }
 
 func bucket(n uint64) int {
 	if n < perOctave {
-		return int(n) //nolint:gosec // it is small
+		return int(n)
 	}
 	shift := bits.Len64(n) - 1 - octaveBits
-	return (shift+1)*perOctave + int(n>>shift)&(perOctave-1) //nolint:gosec // it is small
+	return (shift+1)*perOctave + int(n>>shift)&(perOctave-1)
 }
 
 // middle is the duration in the middle of a bucket.
@@ -62,8 +62,8 @@ func middle(b int) time.Duration {
 		return time.Duration(b)
 	}
 	shift := b/perOctave - 1
-	low := uint64(perOctave+b%perOctave) << shift //nolint:gosec // it is small
-	return time.Duration(low + 1<<shift/2)        //nolint:gosec // bits below 63
+	low := uint64(perOctave+b%perOctave) << shift
+	return time.Duration(low + 1<<shift/2)
 }
 
 func (h *histogram) latency() Latency {

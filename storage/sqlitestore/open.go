@@ -194,7 +194,7 @@ func (s *Store) load() error {
 	}
 	var first, last sql.NullInt64
 	err := s.db.QueryRow(`SELECT (SELECT min("index") FROM log), (SELECT max("index") FROM log)`).Scan(&first, &last)
-	s.first, s.last = uint64(first.Int64), uint64(last.Int64) //nolint:gosec // StoreLogs accepts only positive indexes
+	s.first, s.last = uint64(first.Int64), uint64(last.Int64)
 	return err
 }
 

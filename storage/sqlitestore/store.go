@@ -73,7 +73,7 @@ func (s *Store) GetLog(index uint64, log *raft.Log) error {
 	if index == 0 || index < s.first || index > s.last {
 		return raft.ErrLogNotFound
 	}
-	row := s.db.QueryRow(`SELECT term, type, data, extensions, appended_at FROM log WHERE "index" = ?`, int64(index)) //nolint:gosec // up to last
+	row := s.db.QueryRow(`SELECT term, type, data, extensions, appended_at FROM log WHERE "index" = ?`, int64(index))
 	l, err := scanEntry(index, row)
 	if err != nil {
 		return fmt.Errorf("read log entry %d: %w", index, err)
@@ -141,7 +141,7 @@ func (s *Store) DeleteRange(low, high uint64) error {
 	}
 	low, high = max(low, s.first), min(high, s.last)
 	err := s.write(func(tx *sql.Tx) error {
-		_, err := tx.Exec(`DELETE FROM log WHERE "index" BETWEEN ? AND ?`, int64(low), int64(high)) //nolint:gosec // up to last
+		_, err := tx.Exec(`DELETE FROM log WHERE "index" BETWEEN ? AND ?`, int64(low), int64(high))
 		return err
 	})
 	if err != nil {
@@ -165,7 +165,7 @@ func (s *Store) Set(key, value []byte) error {
 
 // SetUint64 stores a number.
 func (s *Store) SetUint64(key []byte, value uint64) error {
-	return s.set(key, int64(value)) //nolint:gosec // read back as it was
+	return s.set(key, int64(value))
 }
 
 func (s *Store) set(key []byte, value any) error {
@@ -309,7 +309,7 @@ func fieldsOf(l *raft.Log) []any {
 	if !l.AppendedAt.IsZero() {
 		at = l.AppendedAt.UTC().Format(time.RFC3339Nano)
 	}
-	return []any{int64(l.Index), int64(l.Term), kind, l.Data, l.Extensions, at} //nolint:gosec // read back as it was
+	return []any{int64(l.Index), int64(l.Term), kind, l.Data, l.Extensions, at}
 }
 
 // scanEntry reads the columns after the index.
@@ -322,9 +322,9 @@ func scanEntry(index uint64, row *sql.Row) (raft.Log, error) {
 	if err != nil {
 		return l, err
 	}
-	l.Term = uint64(term) //nolint:gosec // as it was written
+	l.Term = uint64(term)
 	if i := slices.Index(types, kind); i >= 0 {
-		l.Type = raft.LogType(i) //nolint:gosec // there are a few
+		l.Type = raft.LogType(i)
 	} else {
 		n, err := strconv.ParseUint(kind, 10, 8)
 		if err != nil {
@@ -353,7 +353,7 @@ func bytesOf(value any) ([]byte, error) {
 	case []byte:
 		return append([]byte{}, v...), nil
 	case int64:
-		return binary.BigEndian.AppendUint64(nil, uint64(v)), nil //nolint:gosec // as it was written
+		return binary.BigEndian.AppendUint64(nil, uint64(v)), nil
 	}
 	return nil, fmt.Errorf("is %T, want bytes or a number", value)
 }

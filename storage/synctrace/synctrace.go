@@ -43,13 +43,13 @@ func Run(t *testing.T, scratch string, scenario func(dir string)) {
 	}
 	output := filepath.Join(t.TempDir(), "trace")
 	const calls = "/^(open|mkdir|rename|link|unlink|rmdir|p?write|ftruncate|copy_file_range|f(data)?sync)"
-	cmd := exec.CommandContext(t.Context(), "strace", "-f", "--seccomp-bpf", "-qq", "-y", "-z", "-s", "100", "-o", output, "-e", "trace="+calls, //nolint:gosec // this test
+	cmd := exec.CommandContext(t.Context(), "strace", "-f", "--seccomp-bpf", "-qq", "-y", "-z", "-s", "100", "-o", output, "-e", "trace="+calls,
 		os.Args[0], "-test.run=^"+strings.ReplaceAll(t.Name(), "/", "$/^")+"$")
 	cmd.Env = append(os.Environ(), dirEnv+"="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	trace, err := os.ReadFile(output) //nolint:gosec // it is the test's
+	trace, err := os.ReadFile(output)
 	if err == nil {
 		err = check(string(trace), dir, regexp.MustCompile(scratch))
 	}

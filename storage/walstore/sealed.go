@@ -106,7 +106,7 @@ func (r *sealedReader) read(index uint64, buf *[]byte) (payload []byte, ok bool)
 		return nil, false
 	}
 	b := (*buf)[:firstRead]
-	at := int64(r.info.IndexStart + (index-r.info.BaseIndex)*indexEntry) //nolint:gosec // ReadAt rejects a negative offset
+	at := int64(r.info.IndexStart + (index-r.info.BaseIndex)*indexEntry)
 	if n, _ := r.file.ReadAt(b[:indexEntry], at); n < indexEntry {
 		return nil, false
 	}

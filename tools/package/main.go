@@ -120,8 +120,8 @@ func readPlatform(name string) (p platform, err error) {
 
 // write writes a file of the release.
 func (r *release) write(name string, data []byte) error {
-	name = strings.ReplaceAll(name, "~", ".")                    // GitHub would rename the file, and SHA256SUMS would not name it
-	return os.WriteFile(filepath.Join(r.out, name), data, 0o644) //nolint:gosec // release files are public
+	name = strings.ReplaceAll(name, "~", ".") // GitHub would rename the file, and SHA256SUMS would not name it
+	return os.WriteFile(filepath.Join(r.out, name), data, 0o644)
 }
 
 // nameOf returns the file name prefix for a platform.

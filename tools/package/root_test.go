@@ -54,7 +54,7 @@ type user struct {
 }
 
 func (u user) command(ctx context.Context, args ...string) *exec.Cmd {
-	c := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // in a root of its own
+	c := exec.CommandContext(ctx, args[0], args[1:]...)
 	c.Dir, c.Env = "/", append([]string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, u.env...)
 	c.SysProcAttr = &syscall.SysProcAttr{
 		Chroot: string(u.root), Credential: &syscall.Credential{Uid: u.uid, Gid: u.gid}, Pdeathsig: syscall.SIGKILL,

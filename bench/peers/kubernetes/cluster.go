@@ -34,7 +34,7 @@ func (s store) isEtcd() bool { return s.name == "etcd" }
 
 // run runs a client command of keyval.
 func (s store) run(ctx context.Context, args ...string) error {
-	if out, err := exec.CommandContext(ctx, s.command[0], args...).CombinedOutput(); err != nil { //nolint:gosec // the user chose the program
+	if out, err := exec.CommandContext(ctx, s.command[0], args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("keyval %s: %w: %s", args[0], err, out)
 	}
 	return nil

@@ -91,7 +91,7 @@ func (c *cluster) delaySyncs(ctx context.Context, delay, lasts time.Duration, me
 	for _, i := range members {
 		args = append(args, "-p", strconv.Itoa(c.Nodes[i].PID()))
 	}
-	if out, err := exec.CommandContext(ctx, "strace", args...).CombinedOutput(); ctx.Err() == nil { //nolint:gosec // the arguments are numbers
+	if out, err := exec.CommandContext(ctx, "strace", args...).CombinedOutput(); ctx.Err() == nil {
 		return fmt.Errorf("strace has ended early: %w", errors.Join(err, errors.New(string(out))))
 	}
 	return nil

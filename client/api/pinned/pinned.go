@@ -103,7 +103,7 @@ func (t Token) Find(state tls.ConnectionState) (*x509.Certificate, error) {
 func (t Token) TLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection does it, with the fingerprint
+		InsecureSkipVerify: true, // VerifyConnection does it, with the fingerprint
 		VerifyConnection: func(state tls.ConnectionState) error {
 			_, err := t.Find(state)
 			return err

@@ -131,11 +131,11 @@ func Choose[T any](kind string, all []T, names []string, only string) (chosen []
 
 // WriteFiles creates dir and writes the files of a scorecard to it, given by name.
 func WriteFiles(dir string, files map[string]string) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // scorecards are public
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil { //nolint:gosec // scorecards are public
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
 		}
 	}

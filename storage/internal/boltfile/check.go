@@ -73,7 +73,7 @@ func checkPages(path string, tx *bbolt.Tx) error {
 		return fmt.Errorf("it has only %d of its %d bytes", file.Size(), tx.Size())
 	}
 	info := tx.DB().Info()
-	mapped := *(*unsafe.Pointer)(unsafe.Pointer(&info.Data)) //nolint:gosec // bbolt's memory mapping of the file
+	mapped := *(*unsafe.Pointer)(unsafe.Pointer(&info.Data))
 	p := pages{
 		data: unsafe.Slice((*byte)(mapped), tx.Size()),
 		size: uint64(info.PageSize),

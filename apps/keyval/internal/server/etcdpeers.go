@@ -203,7 +203,7 @@ func (s *server) refuseBesideEtcd(ctx context.Context) error {
 func (s *server) runningEtcd(ctx context.Context, urls []string) []string {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	conf := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // nothing is sent, and an answer only stops the start
+	conf := &tls.Config{InsecureSkipVerify: true} // nothing is sent, and an answer only stops the start
 	if own := s.transportConfig().TLS; own != nil {
 		conf.Certificates, conf.GetClientCertificate = own.Certificates, own.GetClientCertificate
 	}

@@ -93,7 +93,7 @@ func (s *server) openMemory() error {
 	s.onClose(store.Close)
 	s.id = identity{
 		nodeID: cmp.Or(s.cfg.ID, s.cfg.defaultID()), logStore: backend.InMemory,
-		incarnation: 1 + mathrand.Uint64N(math.MaxUint64), //nolint:gosec // to tell runs apart, not a secret
+		incarnation: 1 + mathrand.Uint64N(math.MaxUint64),
 		store:       store, snapshots: new(node.MemorySnapshots),
 	}
 	return nil

@@ -308,7 +308,7 @@ func (l *changeLog) checkLocks(v *Verdict, locks []Lock) {
 					waiters[c.Key] = c.Revision
 				}
 			case c.Key == lock.Guarded && !c.Deleted:
-				token := uint64(number(c.Value)) //nolint:gosec // a revision
+				token := uint64(number(c.Value))
 				if token < newest {
 					v.add(Exclusive, "%s was written with token %d at revision %d, after token %d", lock.Guarded, token, c.Revision, newest)
 				}

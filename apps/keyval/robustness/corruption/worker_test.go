@@ -136,7 +136,7 @@ func firstCause(said string) string {
 }
 
 func (w *worker) start() (err error) {
-	w.cmd = exec.Command(os.Args[0]) //nolint:gosec // this binary
+	w.cmd = exec.Command(os.Args[0])
 	w.cmd.Env = append(os.Environ(), workerEnv+"="+w.addr)
 	w.said, w.done = new(strings.Builder), 0
 	w.cmd.Stderr = w.said

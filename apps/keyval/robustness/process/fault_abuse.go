@@ -92,7 +92,7 @@ func connectionBudget() int {
 	if limit.Max < wanted && unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: wanted, Max: wanted}) == nil { // as root
 		limit.Max = wanted
 	}
-	return int(min(limit.Max/2, wanted)) //nolint:gosec // it fits
+	return int(min(limit.Max/2, wanted))
 }
 
 // openFiles returns the number of files that the node has open, including connections.

@@ -96,13 +96,13 @@ func otherEnd(c *net.TCPConn) (string, error) {
 	// struct inet_diag_req_v2 of linux/inet_diag.h, behind its netlink header.
 	req := make([]byte, unix.SizeofNlMsghdr, 72)
 	req = append(req, unix.AF_INET, tcp, 0, 0, 0xff, 0xff, 0xff, 0xff)
-	req = binary.BigEndian.AppendUint16(req, uint16(local.Port))  //nolint:gosec // a port
-	req = binary.BigEndian.AppendUint16(req, uint16(remote.Port)) //nolint:gosec // a port
+	req = binary.BigEndian.AppendUint16(req, uint16(local.Port))
+	req = binary.BigEndian.AppendUint16(req, uint16(remote.Port))
 	for _, ip := range []net.IP{local.IP, remote.IP} {
 		req = append(append(req, ip.To4()...), make([]byte, 12)...)
 	}
 	req = append(append(req, make([]byte, 4)...), anyCookie...)
-	binary.NativeEndian.PutUint32(req, uint32(len(req))) //nolint:gosec // it is 72
+	binary.NativeEndian.PutUint32(req, uint32(len(req)))
 	binary.NativeEndian.PutUint16(req[4:], unix.SOCK_DIAG_BY_FAMILY)
 	binary.NativeEndian.PutUint16(req[6:], unix.NLM_F_REQUEST)
 
@@ -121,7 +121,7 @@ func otherEnd(c *net.TCPConn) (string, error) {
 	}
 	const inode = unix.SizeofNlMsghdr + 68 // in struct inet_diag_msg
 	if binary.NativeEndian.Uint16(answer[4:]) == unix.NLMSG_ERROR {
-		err := unix.Errno(-int32(binary.NativeEndian.Uint32(answer[unix.SizeofNlMsghdr:]))) //nolint:gosec // the kernel's encoding of errno
+		err := unix.Errno(-int32(binary.NativeEndian.Uint32(answer[unix.SizeofNlMsghdr:]))) // the kernel's encoding of errno
 		if err == unix.ENOENT {
 			return "", nil
 		}

@@ -118,7 +118,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 		t.Fatal(err)
 	}
 	conn, err := tls.Dial("tcp", n.raddr, &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // the test is about the node's check
+		InsecureSkipVerify: true, // the test is about the node's check
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &pair, nil
 		},

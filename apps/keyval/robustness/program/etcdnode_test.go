@@ -57,7 +57,7 @@ func TestEtcdFlagsWithCertificates(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unchecked := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // the nodes' certificates cannot be verified
+	unchecked := &tls.Config{InsecureSkipVerify: true} // the nodes' certificates cannot be verified
 	for _, tt := range []struct {
 		name  string
 		flags string

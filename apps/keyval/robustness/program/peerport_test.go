@@ -48,7 +48,7 @@ func (a authority) equip(t *testing.T, n *node) {
 
 // overTLS returns a transport that encrypts requests to http:// URLs, and presents the certificates.
 func overTLS(t *testing.T, with ...tls.Certificate) *http.Transport {
-	conf := &tls.Config{InsecureSkipVerify: true, Certificates: with} //nolint:gosec // the tests are about what servers accept
+	conf := &tls.Config{InsecureSkipVerify: true, Certificates: with} // the tests are about what servers accept
 	transport := &http.Transport{DialContext: (&tls.Dialer{Config: conf}).DialContext}
 	t.Cleanup(transport.CloseIdleConnections)
 	return transport

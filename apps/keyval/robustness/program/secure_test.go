@@ -41,7 +41,7 @@ func newOwnCluster(t *testing.T, flags ...string) *ownCluster {
 	o.join = filepath.Join(o.dir, "join.token")
 	to := &asRoot{c: o}
 	// The tests' URLs begin with http://, like those that nodes use for each other.
-	to.DialContext = (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext //nolint:gosec // TestSecuredCluster checks certificates
+	to.DialContext = (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext // TestSecuredCluster checks certificates
 	to.MaxIdleConnsPerHost = 64
 	o.http.Transport = to
 	return o

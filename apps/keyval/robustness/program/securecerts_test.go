@@ -428,7 +428,7 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 		_ = conn.Close()
 	}
 
-	conf := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &former, nil }} //nolint:gosec // the test is about the server's check
+	conf := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &former, nil }} // the test is about the server's check
 	by := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: patience}
 	defer by.CloseIdleConnections()
 	resp, err := by.Get("https://" + o.nodes[0].haddr + "/status")

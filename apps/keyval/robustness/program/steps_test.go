@@ -45,7 +45,7 @@ func (t *turnable) turn(encrypts bool) { t.encrypts.Store(encrypts) }
 func newTurnable(c *cluster) *turnable {
 	c.t.Helper()
 	encrypted := &http.Transport{
-		DialContext:         (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext, //nolint:gosec // other tests check certificates
+		DialContext:         (&tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}}).DialContext, // other tests check certificates
 		MaxIdleConnsPerHost: 64,
 	}
 	c.t.Cleanup(encrypted.CloseIdleConnections)

@@ -181,7 +181,7 @@ func (r Run) line(scale float64, of func(Second) int64) template.HTMLAttr {
 		y := plotHeight * (1 - min(math.Log10(float64(max(of(s), 1)))/decades, 1))
 		points = append(points, fmt.Sprintf("%.1f,%.1f", x, y))
 	}
-	return template.HTMLAttr(`points="` + strings.Join(points, " ") + `"`) //nolint:gosec // numbers
+	return template.HTMLAttr(`points="` + strings.Join(points, " ") + `"`)
 }
 
 func seconds(ms int64) string { return fmt.Sprintf("%.1f s", float64(ms)/1000) }

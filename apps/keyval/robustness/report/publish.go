@@ -146,7 +146,7 @@ func fill(page, text string) error {
 	if !found || !closed {
 		return fmt.Errorf("%s has no section marked as written by soak -publish", page)
 	}
-	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644) //nolint:gosec // docs are public
+	return os.WriteFile(page, []byte(head+begin+text+end+tail), 0o644)
 }
 
 // Tally holds the totals of a report. It is one line of a committed file, so that long

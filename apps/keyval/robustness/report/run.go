@@ -134,7 +134,7 @@ func Read(dir string) ([]Run, error) {
 // Add adds a run to the directory, which it creates if necessary, and regenerates the
 // page. Only one process may call it at a time.
 func Add(dir string, r Run) error {
-	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // a report is for others to read
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	runs, err := Read(dir)
@@ -163,7 +163,7 @@ func Add(dir string, r Run) error {
 
 // replace replaces a file atomically.
 func replace(path string, content []byte) error {
-	if err := os.WriteFile(path+".new", content, 0o644); err != nil { //nolint:gosec // as above
+	if err := os.WriteFile(path+".new", content, 0o644); err != nil {
 		return err
 	}
 	return os.Rename(path+".new", path)

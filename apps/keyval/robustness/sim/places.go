@@ -35,7 +35,7 @@ func (p place) raftAddr() string {
 }
 
 func (p place) ip() netip.Addr {
-	ip := [4]byte{10, 0, 0, byte(p.number + 1)} //nolint:gosec // there are few
+	ip := [4]byte{10, 0, 0, byte(p.number + 1)}
 	if p.copies {
 		ip[2] = 1
 	}

@@ -187,7 +187,7 @@ func (r *Result) Err() error {
 func (r *Result) Save(t *testing.T, dir string) string {
 	t.Helper()
 	if dir != "" {
-		if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // not secret
+		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -196,7 +196,7 @@ func (r *Result) Save(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	write := func(name string, content []byte) {
-		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil { //nolint:gosec // not secret
+		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {
 			t.Error(err)
 		}
 	}

@@ -159,7 +159,7 @@ func (mg *Manager) isListed(etcdID uint64) bool {
 }
 
 // newEtcdID returns an id that no member has had, with overwhelming probability. It fits in an int64.
-func newEtcdID() uint64 { return 1 + rand.Uint64N(math.MaxInt64) } //nolint:gosec // not a secret
+func newEtcdID() uint64 { return 1 + rand.Uint64N(math.MaxInt64) }
 
 // newRecord returns the record of a node that joins with r. recorded is the one it replaces, if any.
 func (mg *Manager) newRecord(r Request, recorded *pb.Member) *pb.Member {

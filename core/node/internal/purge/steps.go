@@ -106,7 +106,7 @@ func (p *Purger) snapshotIfItFits(ctx context.Context) error {
 // far off, because the state may have grown since then, and may or may not compress.
 func (p *Purger) snapshotSize(ctx context.Context) (uint64, error) {
 	size, err := p.raft.State().Snapshot().Drain(discard{ctx})
-	return uint64(size), err //nolint:gosec // a size
+	return uint64(size), err
 }
 
 // discard is like [io.Discard], but fails once its context ends.

@@ -64,7 +64,7 @@ func (m *Mounted) AllowOwnAccess() error { return m.server.WaitMount() }
 // SIGKILL or a test's timeout. The shell has its own session, so Ctrl-C does not reach it.
 func unmountOnExit(dir string) (dismiss func()) {
 	const script = `read -r _; umount -l -c "$1" || fusermount3 -uz "$1" || fusermount -uz "$1"; rmdir "$1"`
-	cmd := exec.Command("/bin/sh", "-c", script, "sh", dir) //nolint:gosec // a directory of ours
+	cmd := exec.Command("/bin/sh", "-c", script, "sh", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if _, err := cmd.StdinPipe(); err != nil || cmd.Start() != nil {
 		return func() {} // mounts work without a shell too
@@ -180,5 +180,5 @@ func fusermount(args ...string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), unmountPatience)
 	defer cancel()
-	return exec.CommandContext(ctx, program, args...).Run() //nolint:gosec // a directory of ours
+	return exec.CommandContext(ctx, program, args...).Run()
 }

@@ -86,7 +86,7 @@ func Time(s string) (time.Duration, error) {
 	if err != nil && (s == "" || strings.Trim(s, "0123456789") != "") {
 		return 0, errors.New("expected a number and a unit, such as 500ms, 1s or 2m, or whole seconds")
 	}
-	return time.Duration(min(n, most)) * time.Second, nil //nolint:gosec // most fits
+	return time.Duration(min(n, most)) * time.Second, nil
 }
 
 // Duration parses a duration, as [Time] does, within the given bounds.

@@ -22,7 +22,7 @@ func Own() { owned.Store(true) }
 // Limit returns the memory that the machine, the container and the rlimits leave this process, or 0 if
 // that is unknown.
 func Limit() uint64 {
-	limit := uint64(Rlimit()) //nolint:gosec // it is not negative
+	limit := uint64(Rlimit())
 	for _, of := range []func() (uint64, error){memlimit.FromCgroup, memlimit.FromSystem} {
 		if ceiling, err := of(); err == nil && ceiling > 0 {
 			limit = min(limit, ceiling)
@@ -41,7 +41,7 @@ func Usable() uint64 {
 	if set.Load() || soft == math.MaxInt64 {
 		return limit
 	}
-	implied := uint64(soft) + uint64(soft)/9 //nolint:gosec // it is not negative
+	implied := uint64(soft) + uint64(soft)/9
 	return min(implied, cmp.Or(limit, implied))
 }
 
@@ -56,7 +56,7 @@ func Budget() uint64 {
 			debug.SetMemoryLimit(int64(budget))
 		}
 	}
-	if budget = min(budget, uint64(debug.SetMemoryLimit(-1))); budget == math.MaxInt64 { //nolint:gosec // it is not negative
+	if budget = min(budget, uint64(debug.SetMemoryLimit(-1))); budget == math.MaxInt64 {
 		return 0
 	}
 	return budget

@@ -34,7 +34,7 @@ func Options(shown tls.ConnectionState, roots *x509.CertPool) x509.VerifyOptions
 func UnverifiedRoute(endpoints []string) Route {
 	return Route{Endpoints: endpoints, Secure: &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, //nolint:gosec // the caller verifies the certificates
+		InsecureSkipVerify: true, // the caller verifies the certificates
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if certs.IsPlaceholder(state.PeerCertificates[0]) {
 				return pinned.ErrNotReady

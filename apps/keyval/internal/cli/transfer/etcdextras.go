@@ -68,7 +68,7 @@ func (i *etcdImport) noteOwnLimits(ctx context.Context) error {
 	}
 	own := fsm.Description{Settings: i.extras.settings}
 	for _, q := range i.extras.quotas {
-		own.Quotas = append(own.Quotas, fsm.Quota{Prefix: string(q.GetPrefix()), MaxBytes: int64(q.GetMaxBytes()), MaxKeys: int64(q.GetMaxKeys())}) //nolint:gosec // sizes
+		own.Quotas = append(own.Quotas, fsm.Quota{Prefix: string(q.GetPrefix()), MaxBytes: int64(q.GetMaxBytes()), MaxKeys: int64(q.GetMaxKeys())})
 	}
 	replace.NoteLimitChanges(i.Session, limits, limits.After(own, false), "import")
 	return nil

@@ -10,7 +10,7 @@ func Free(dir string) *uint64 {
 	if unix.Statfs(dir, &disk) != nil {
 		return nil
 	}
-	free := disk.Bavail * uint64(disk.Bsize) //nolint:gosec // a size
+	free := disk.Bavail * uint64(disk.Bsize)
 	return &free
 }
 

@@ -36,7 +36,7 @@ func TestDiskIsFullWhileSnapshotsAreWritten(t *testing.T) {
 	if out, err := exec.Command(how[0], append(how[1:], "true")...).CombinedOutput(); err != nil && os.Getenv("KEYVAL_TEST_NO_SKIP") == "" {
 		t.Skipf("no disk of its own can be made here: %v: %s", err, out)
 	}
-	cmd := exec.Command(how[0], append(how[1:], os.Args[0], "-test.run="+t.Name())...) //nolint:gosec // this program
+	cmd := exec.Command(how[0], append(how[1:], os.Args[0], "-test.run="+t.Name())...)
 	cmd.Env = append(os.Environ(), fullEnv+"="+t.TempDir())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)

@@ -93,7 +93,7 @@ func killWriters(t *testing.T, times int) (shared int) {
 // index of the last completed one.
 func killWriter(t *testing.T, base string) (finished uint64) {
 	t.Helper()
-	cmd := exec.Command(os.Args[0]) //nolint:gosec // this program
+	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), writerEnv+"="+base)
 	out, err := cmd.StdoutPipe()
 	if err != nil {

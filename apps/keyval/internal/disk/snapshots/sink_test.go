@@ -89,7 +89,7 @@ func TestSnapshotsArePrivate(t *testing.T) {
 		}
 	}
 	check("new")
-	if err := os.Chmod(filepath.Join(base, "snapshots", ids[0], "state.bin"), 0o644); err != nil { //nolint:gosec // as an older release wrote it
+	if err := os.Chmod(filepath.Join(base, "snapshots", ids[0], "state.bin"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	mustOpenSnapshots(t, base)

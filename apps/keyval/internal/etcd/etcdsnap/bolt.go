@@ -69,7 +69,6 @@ func (l layout) head() []byte {
 	return b
 }
 
-//nolint:gosec // the size of a node bounds both numbers
 func appendHeader(b []byte, id uint64, kind uint16, elements, pages int) []byte {
 	b = native.AppendUint16(native.AppendUint64(b, id), kind)
 	return native.AppendUint32(native.AppendUint16(b, uint16(elements)), uint32(pages-1))
@@ -157,8 +156,6 @@ func (w *treeWriter) add(key, value []byte, e element) {
 func (w *treeWriter) size() int { return headerSize + len(w.elements)*elementSize + len(w.data) }
 
 // flush writes the node, and begins the next one.
-//
-//nolint:gosec // a node is far smaller than 4 GiB
 func (w *treeWriter) flush(kind uint16) child {
 	pages := (w.size() + pageSize - 1) / pageSize
 	b := appendHeader(w.encoded[:0], w.next, kind, len(w.elements), pages)

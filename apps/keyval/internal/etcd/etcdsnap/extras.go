@@ -56,7 +56,7 @@ func ReadExtras(tx *bbolt.Tx) (*etcddata.Extras, error) {
 		}
 	}
 	for _, l := range others.GetLeases() {
-		exact := fsm.Lease{ID: l.GetId(), TTL: time.Duration(l.GetTtlMs()) * time.Millisecond} //nolint:gosec // a TTL
+		exact := fsm.Lease{ID: l.GetId(), TTL: time.Duration(l.GetTtlMs()) * time.Millisecond}
 		if e.Access != nil {
 			exact.Owner = l.GetOwner()
 		}

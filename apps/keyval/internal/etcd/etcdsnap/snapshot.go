@@ -105,7 +105,7 @@ func (s *Snapshot) encode(m proto.Message) []byte {
 }
 
 // etcdRevision converts a revision. An empty etcd is at revision 1.
-func etcdRevision(revision uint64) int64 { return int64(revision + 1) } //nolint:gosec // it is below 2^53
+func etcdRevision(revision uint64) int64 { return int64(revision + 1) }
 
 // appendRevision appends the key of a row. sub tells the rows of one revision apart.
 func appendRevision(b []byte, revision, sub uint64) []byte {
@@ -131,7 +131,6 @@ func (r *keyRows) next(revision uint64) []byte {
 	return r.at
 }
 
-//nolint:gosec // a lease id keeps its bits
 func (r *keyRows) live(kv *fsm.KeyValue) bool {
 	m := &r.kv
 	m.Key, m.Value = append(m.Key[:0], kv.Key...), kv.Value.AppendTo(m.Value[:0])
@@ -187,7 +186,7 @@ func (s *Snapshot) meta(put func(key, value []byte) bool) {
 
 func (s *Snapshot) leases(put func(key, value []byte) bool) {
 	for l := range s.view.Leases() {
-		if !put(bigEndian(l.ID), s.encode(&leasepb.Lease{ID: int64(l.ID), TTL: seconds(l.TTL)})) { //nolint:gosec // the same bits
+		if !put(bigEndian(l.ID), s.encode(&leasepb.Lease{ID: int64(l.ID), TTL: seconds(l.TTL)})) {
 			return
 		}
 	}
@@ -238,7 +237,7 @@ func (s *Snapshot) extras(put func(key, value []byte) bool) {
 	others := &snapshotpb.Others{Roles: rules.Roles, Users: rules.Users, Tokens: rules.Tokens}
 	for l := range s.view.Leases() {
 		if l.Owner != 0 || l.TTL%time.Second != 0 {
-			others.Leases = append(others.Leases, &snapshotpb.Lease{Id: l.ID, TtlMs: uint64(l.TTL.Milliseconds()), Owner: l.Owner}) //nolint:gosec // it is positive
+			others.Leases = append(others.Leases, &snapshotpb.Lease{Id: l.ID, TtlMs: uint64(l.TTL.Milliseconds()), Owner: l.Owner})
 		}
 	}
 	put([]byte(keyOthers), s.encode(others))

@@ -51,7 +51,7 @@ func (s *server) Newest(ctx context.Context, prefix string) (Contents, error) {
 	}
 	return c, s.try(ctx, func(ctx context.Context) error {
 		r, err := s.kv.Range(ctx, &pb.RangeRequest{Key: c.from, RangeEnd: c.to, CountOnly: true})
-		c.revision, c.keys = r.GetHeader().GetRevision(), uint64(r.GetCount()) //nolint:gosec // a count
+		c.revision, c.keys = r.GetHeader().GetRevision(), uint64(r.GetCount())
 		return err
 	})
 }
@@ -161,13 +161,13 @@ func (c *contents) request() *pb.RangeRequest {
 }
 
 // keyvalRevision converts a revision of etcd to keyval's.
-func keyvalRevision(revision int64) uint64 { return uint64(revision - 1) } //nolint:gosec // etcd begins at 1
+func keyvalRevision(revision int64) uint64 { return uint64(revision - 1) }
 
 func keyValue(kv *mvccpb.KeyValue) fsm.KeyValue {
 	return fsm.KeyValue{
 		Key: string(kv.GetKey()), Value: fsm.ValueOf(kv.GetValue()),
 		CreateRevision: keyvalRevision(kv.GetCreateRevision()), ModRevision: keyvalRevision(kv.GetModRevision()),
-		Version: uint64(kv.GetVersion()), Lease: uint64(kv.GetLease()), //nolint:gosec // the same bits
+		Version: uint64(kv.GetVersion()), Lease: uint64(kv.GetLease()),
 	}
 }
 
@@ -197,7 +197,7 @@ func (c *contents) Leases(ctx context.Context) ([]fsm.Lease, error) {
 func leasesOf(ttl map[int64]int64) (all []fsm.Lease) {
 	for id, seconds := range ttl {
 		if seconds > 0 {
-			all = append(all, fsm.Lease{ID: uint64(id), TTL: time.Duration(seconds) * time.Second}) //nolint:gosec // the same bits
+			all = append(all, fsm.Lease{ID: uint64(id), TTL: time.Duration(seconds) * time.Second})
 		}
 	}
 	slices.SortFunc(all, func(a, b fsm.Lease) int { return cmp.Compare(a.ID, b.ID) })

@@ -121,7 +121,7 @@ type progressReader struct {
 
 func (r *progressReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	r.read += uint64(n) //nolint:gosec // it is not negative
+	r.read += uint64(n)
 	r.report(r.read)
 	return n, err
 }
@@ -229,7 +229,7 @@ func parseRevision(b []byte) (main int64, deleted bool, err error) {
 	if len(b) != size && !deleted || b[8] != '_' || b[0] >= 0x80 {
 		return 0, false, fmt.Errorf("%w: %x is not a revision", ErrFile, b)
 	}
-	return int64(binary.BigEndian.Uint64(b)), deleted, nil //nolint:gosec // it was compared
+	return int64(binary.BigEndian.Uint64(b)), deleted, nil
 }
 
 // location is a key with its newest version.

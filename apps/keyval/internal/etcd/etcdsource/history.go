@@ -35,7 +35,7 @@ func (r row) decode(kv *mvccpb.KeyValue) error {
 		case kind == protowire.VarintType && int(field) < len(numbers) && numbers[field] != nil:
 			var v uint64
 			v, n = protowire.ConsumeVarint(r)
-			*numbers[field] = int64(v) //nolint:gosec // the same bits
+			*numbers[field] = int64(v)
 		default:
 			n = protowire.ConsumeFieldValue(field, kind, r)
 		}
@@ -133,7 +133,7 @@ func (h *history) add(e event) {
 
 // trim forgets the revisions beyond the limits, but never the newest.
 func (h *history) trim() {
-	for h.oldest < h.newest()-1 && (uint64(h.newest()-h.oldest) > h.maxRevisions || h.bytes > h.maxBytes) { //nolint:gosec // it is positive
+	for h.oldest < h.newest()-1 && (uint64(h.newest()-h.oldest) > h.maxRevisions || h.bytes > h.maxBytes) {
 		h.forget(h.oldest + 1)
 	}
 }
@@ -203,7 +203,7 @@ func (d *Dir) Contradicts(c etcddata.Checkpoint) bool {
 	if c.Revision > d.Revision() || d.Revision()-c.Revision > writes {
 		return true
 	}
-	revision := int64(c.Revision) + 1 //nolint:gosec // it was compared
+	revision := int64(c.Revision) + 1
 	return revision >= d.saved.history.oldest && d.saved.checksumAt(revision) != c.Checksum
 }
 

@@ -12,7 +12,7 @@ import (
 // changesOf numbers changes from 1 on.
 func changesOf(changes ...change) []change {
 	for i := range changes {
-		changes[i].index = uint64(i + 1) //nolint:gosec // there are few
+		changes[i].index = uint64(i + 1)
 	}
 	return changes
 }

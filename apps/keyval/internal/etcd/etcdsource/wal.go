@@ -149,7 +149,7 @@ func (w *wal) readFile(name string, isLast bool) error {
 		if head == 0 {
 			return checkZeros(r, offset)
 		}
-		size, padding := int64(head&(1<<56-1)), int64(head>>56&7) //nolint:gosec // they are masked
+		size, padding := int64(head&(1<<56-1)), int64(head>>56&7)
 		if size+padding > info.Size()-offset-8 {
 			return fmt.Errorf("the record at byte %d is incomplete", offset)
 		}
@@ -199,7 +199,7 @@ func (w *wal) add(raw []byte) error {
 	if err != nil {
 		return err
 	}
-	kind, checksum, data := record.number(1), uint32(record.number(2)), record.bytes[3] //nolint:gosec // it has 32 bits
+	kind, checksum, data := record.number(1), uint32(record.number(2)), record.bytes[3]
 	if kind == recordChecksum && w.checksum == 0 {
 		w.checksum = checksum // of the files that etcd has deleted
 	}

@@ -16,9 +16,9 @@ import (
 // encode returns a message whose fields, from 1 on, are numbers or bytes.
 func encode(fields ...any) (b []byte) {
 	for i, f := range fields {
-		switch field := protowire.Number(i + 1); f := f.(type) { //nolint:gosec // there are few
+		switch field := protowire.Number(i + 1); f := f.(type) {
 		case int:
-			b = protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(f)) //nolint:gosec // none is negative
+			b = protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(f))
 		case []byte:
 			b = protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), f)
 		}
@@ -37,7 +37,7 @@ func (w *logWriter) record(kind int, fields ...any) {
 	record := encode(kind, int(w.sum), data)
 	head, padding := uint64(len(record)), -len(record)&7
 	if padding > 0 {
-		head |= uint64(0x80|padding) << 56 //nolint:gosec // it is below 8
+		head |= uint64(0x80|padding) << 56
 	}
 	w.b = append(append(binary.LittleEndian.AppendUint64(w.b, head), record...), make([]byte, padding)...)
 }

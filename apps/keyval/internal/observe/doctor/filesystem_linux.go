@@ -17,7 +17,7 @@ func fileSystemOf(dir string) fileSystem {
 	if unix.Statfs(dir, &disk) != nil {
 		return fileSystem{}
 	}
-	return fileSystems[uint32(disk.Type)] //nolint:gosec // the number has 32 bits
+	return fileSystems[uint32(disk.Type)]
 }
 
 // clockUnsynced reports whether the kernel considers the clock unsynchronized.

@@ -136,7 +136,7 @@ func (m *Member) judgeUsage(r *Report) {
 	}
 }
 
-func size(n uint64) string { return bytesize.Format(int64(min(n, 1<<62))) } //nolint:gosec // it is bounded
+func size(n uint64) string { return bytesize.Format(int64(min(n, 1<<62))) }
 
 func (m *Member) judgeDiagnostics(r *Report) {
 	d := m.Diagnostics

@@ -201,7 +201,7 @@ func (f Folder) TLS() (*tls.Config, error) {
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
-		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection does it, without the host
+		InsecureSkipVerify:   true, // VerifyConnection does it, without the host
 		VerifyConnection: func(state tls.ConnectionState) error {
 			_, err := state.PeerCertificates[0].Verify(x509.VerifyOptions{Roots: roots})
 			return err

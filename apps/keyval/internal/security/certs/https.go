@@ -114,7 +114,7 @@ func (h *HTTPS) Client(name string, others ...string) *tls.Config {
 	if h.unverified || len(others) == 0 && !h.files.AnyHost {
 		return conf
 	}
-	conf.InsecureSkipVerify = true //nolint:gosec // VerifyConnection does it, with all the names
+	conf.InsecureSkipVerify = true // VerifyConnection does it, with all the names
 	conf.VerifyConnection = func(state tls.ConnectionState) error {
 		if err := verify(state.PeerCertificates, conf.RootCAs, x509.ExtKeyUsageServerAuth); err != nil || h.files.AnyHost {
 			return err

@@ -139,7 +139,7 @@ func (s *Source) settings(c contents) (*tls.Config, *x509.Certificate, error) {
 		}
 		return s.refuse.Refuse(state.PeerCertificates[0])
 	}
-	conf.InsecureSkipVerify = s.verify == VerifyCA //nolint:gosec // VerifyConnection does it, without the name
+	conf.InsecureSkipVerify = s.verify == VerifyCA // VerifyConnection does it, without the name
 	return conf, pair.Leaf, nil
 }
 

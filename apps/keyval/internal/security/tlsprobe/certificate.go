@@ -89,7 +89,7 @@ func (i *issuer) config(node nodecert.Node, ca *x509.Certificate) (*tls.Config, 
 		ClientAuth:             tls.RequireAndVerifyClientCert,
 		SessionTicketsDisabled: true,
 		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil },
-		InsecureSkipVerify:     true, //nolint:gosec // VerifyConnection checks the CA; an address may have no host name
+		InsecureSkipVerify:     true, // VerifyConnection checks the CA; an address may have no host name
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if len(s.PeerCertificates) == 0 {
 				return errors.New("the peer has no certificate")

@@ -86,7 +86,7 @@ func (n *Node) Run(ctx context.Context, meet GreetFunc, waits func(reason string
 			reported, pause = why, firstPause
 		}
 		// Jitter keeps nodes that start together from retrying in lockstep.
-		t := time.NewTimer(pause/2 + rand.N(pause/2+1)) //nolint:gosec // spread, not secrecy
+		t := time.NewTimer(pause/2 + rand.N(pause/2+1))
 		select {
 		case <-t.C:
 		case <-ctx.Done():

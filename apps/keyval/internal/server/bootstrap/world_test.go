@@ -56,7 +56,7 @@ type process struct {
 func play(t *testing.T, seed uint64, story func(w *world)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))} //nolint:gosec // deterministic, and not a secret
+		w := &world{t: t, random: rand.New(rand.NewPCG(seed, 0))}
 		story(w)
 		for _, m := range w.machines {
 			m.kill()

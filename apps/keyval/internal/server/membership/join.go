@@ -192,7 +192,7 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 			c.AfterTry(errs)
 		}
 		// Jitter keeps nodes that start together from retrying in lockstep.
-		wait := pause/2 + rand.N(pause/2+1) //nolint:gosec // spread, not secrecy
+		wait := pause/2 + rand.N(pause/2+1)
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():

@@ -110,7 +110,7 @@ func TestListenerFollowsStep(t *testing.T) {
 	ask := func(scheme string) string {
 		client := &http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true,
-			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // the certificate does not matter here
+			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true}, // the certificate does not matter here
 		}}
 		resp, err := client.Get(scheme + "://" + l.Addr().String())
 		if err != nil {

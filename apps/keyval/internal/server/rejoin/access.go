@@ -124,7 +124,7 @@ func (s *search) asNewNode(ctx context.Context, with credential) (_ *http.Client
 		}
 		err = errors.Join(err, os.RemoveAll(string(f)))
 	}()
-	self := nodecert.Node{ID: s.nodeID(), Incarnation: 1 + rand.Uint64N(math.MaxUint64)} //nolint:gosec // not a secret
+	self := nodecert.Node{ID: s.nodeID(), Incarnation: 1 + rand.Uint64N(math.MaxUint64)}
 	signer, err := authority.FromToken(s.Token)
 	trusted := ""
 	if with == byCAKey {

@@ -71,7 +71,7 @@ func releases(t *testing.T) (all []release) {
 // newCluster starts etcd. Its files are kept if the test fails.
 func newCluster(t *testing.T, r release, seed uint64) *cluster {
 	t.Helper()
-	c := &cluster{t: t, release: r, root: harness.Dir(t), rand: rand.New(rand.NewPCG(seed, uint64(r.minor)))} //nolint:gosec // it must be repeatable
+	c := &cluster{t: t, release: r, root: harness.Dir(t), rand: rand.New(rand.NewPCG(seed, uint64(r.minor)))}
 	c.found()
 	return c
 }

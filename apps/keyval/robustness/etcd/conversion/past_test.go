@@ -83,7 +83,7 @@ func (c *cluster) play(steps ...step) {
 	defer func() { c.rand = outer }()
 	for _, s := range steps {
 		began := time.Now()
-		c.rand = rand.New(rand.NewPCG(outer.Uint64(), 0)) //nolint:gosec // it must be repeatable
+		c.rand = rand.New(rand.NewPCG(outer.Uint64(), 0))
 		s.run(c)
 		c.t.Logf("%s: %v", s.name, time.Since(began).Round(time.Millisecond))
 	}
@@ -120,7 +120,7 @@ func (c *cluster) stopInTurn() {
 	members := c.running()
 	if c.rand.IntN(4) > 0 {
 		for _, m := range members {
-			r := rand.New(rand.NewPCG(c.rand.Uint64(), 0)) //nolint:gosec // it must be repeatable
+			r := rand.New(rand.NewPCG(c.rand.Uint64(), 0))
 			clients.Go(func() {
 				for as, err := login(ctx, m, "root", rootPassword); err == nil && ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
 					_, _ = pb.NewKVClient(m.Conn).Txn(as, c.txn(r, 1))

@@ -222,7 +222,7 @@ func (c *cluster) fill(dir string, from *corev1.SecretVolumeSource, group int) e
 	}
 	for name, text := range files {
 		file := filepath.Join(dir, name)
-		mode := os.FileMode(*from.DefaultMode) //nolint:gosec // permissions
+		mode := os.FileMode(*from.DefaultMode)
 		if err := errors.Join(os.WriteFile(file, []byte(text), mode), os.Chown(file, 0, group)); err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func needDocs(t *testing.T) string {
 
 func save(t *testing.T, png []byte, name string) {
 	t.Helper()
-	if err := os.WriteFile(name, png, 0o644); err != nil { //nolint:gosec // the screenshot is not secret
+	if err := os.WriteFile(name, png, 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -346,7 +346,7 @@ func TestLoginAtFollower(t *testing.T) {
 func checkOtherPort(t *testing.T, node string) {
 	t.Helper()
 	other := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, r.Header.Get("Cookie")) //nolint:gosec // only this test reads it
+		_, _ = io.WriteString(w, r.Header.Get("Cookie"))
 	}))
 	t.Cleanup(other.Close)
 	p := open(t, other.URL)

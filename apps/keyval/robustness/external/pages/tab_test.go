@@ -167,7 +167,7 @@ func (p *tab) picture(name string) {
 		return
 	}
 	png := do(p, chromedp.CaptureScreenshot())
-	if err := os.WriteFile(filepath.Join(dir, strings.ReplaceAll(name, " ", "-")+".png"), png, 0o644); err != nil { //nolint:gosec // the screenshot is not secret
+	if err := os.WriteFile(filepath.Join(dir, strings.ReplaceAll(name, " ", "-")+".png"), png, 0o644); err != nil {
 		p.Fatal(err)
 	}
 }

@@ -143,8 +143,8 @@ func encodeEntry(l *raft.Log) []byte {
 	if !l.AppendedAt.IsZero() {
 		appended = l.AppendedAt.UnixNano()
 	}
-	b = binary.BigEndian.AppendUint64(b, uint64(appended))    //nolint:gosec // decodeEntry converts it back
-	b = binary.BigEndian.AppendUint32(b, uint32(len(l.Data))) //nolint:gosec // raft's entries are short
+	b = binary.BigEndian.AppendUint64(b, uint64(appended))
+	b = binary.BigEndian.AppendUint32(b, uint32(len(l.Data)))
 	return append(append(b, l.Data...), l.Extensions...)
 }
 
@@ -154,7 +154,7 @@ func decodeEntry(index uint64, b []byte, l *raft.Log) error {
 	}
 	*l = raft.Log{Index: index, Term: binary.BigEndian.Uint64(b), Type: raft.LogType(b[8])}
 	if appended := binary.BigEndian.Uint64(b[9:]); appended != 0 {
-		l.AppendedAt = time.Unix(0, int64(appended)) //nolint:gosec // reverses encodeEntry
+		l.AppendedAt = time.Unix(0, int64(appended))
 	}
 	data, rest := b[entryHead:], int(binary.BigEndian.Uint32(b[entryHead-4:]))
 	l.Data, l.Extensions = data[:rest:rest], data[rest:]

@@ -42,12 +42,12 @@ func publish(dir string) error {
 	}
 	return errors.Join(
 		copyFile(filepath.Join(dir, "scorecard.json"), resultsFile),
-		os.WriteFile(pageFile, []byte(page(c)), 0o644), //nolint:gosec // docs are public
+		os.WriteFile(pageFile, []byte(page(c)), 0o644),
 	)
 }
 
 func load(file string) (c logstoretest.Card, err error) {
-	text, err := os.ReadFile(file) //nolint:gosec // the user chose the path
+	text, err := os.ReadFile(file)
 	if err != nil {
 		return c, err
 	}
@@ -55,9 +55,9 @@ func load(file string) (c logstoretest.Card, err error) {
 }
 
 func copyFile(from, to string) error {
-	text, err := os.ReadFile(from) //nolint:gosec // the user chose the path
+	text, err := os.ReadFile(from)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(to, text, 0o644) //nolint:gosec // docs are public
+	return os.WriteFile(to, text, 0o644)
 }
