@@ -124,21 +124,37 @@ func (c *Cluster) CPU() time.Duration {
 // Memory returns the peak memory use of node i: see [Process.Memory].
 func (c *Cluster) Memory(i int) int64 { return c.Nodes[i].Memory() }
 
-// Leader waits until a node reports that it is the leader, and returns its index.
+// Leader waits until [Cluster.FindLeader] succeeds.
 func (c *Cluster) Leader(ctx context.Context) (i int, err error) {
-	err = c.Await(ctx, "a leader", pollInterval, func(ctx context.Context) error {
-		failures := errors.New("no node is the leader")
-		i = slices.IndexFunc(c.Nodes, func(n *Node) bool {
-			s, err := n.status(ctx)
-			failures = errors.Join(failures, err)
-			return err == nil && s.leads
-		})
-		if i < 0 {
-			return failures
-		}
-		return nil
+	err = c.Await(ctx, "a leader", pollInterval, func(ctx context.Context) (err error) {
+		i, err = c.FindLeader(ctx)
+		return err
 	})
 	return i, err
+}
+
+// FindLeader returns the index of the leader, or an error unless all running nodes agree on it.
+func (c *Cluster) FindLeader(ctx context.Context) (int, error) {
+	leader, known := -1, make(map[string]bool)
+	var views []string
+	for i, n := range c.Nodes {
+		if p := n.Current(); p == nil || !p.Running() {
+			continue
+		}
+		s, err := n.status(ctx)
+		if err != nil {
+			return -1, err
+		}
+		if s.leads {
+			leader = i
+		}
+		known[s.leader] = true
+		views = append(views, fmt.Sprintf("%s knows %s", n.ID, cmp.Or(s.leader, "none")))
+	}
+	if leader < 0 || len(known) != 1 {
+		return -1, fmt.Errorf("no running node is the leader of all: %q", views)
+	}
+	return leader, nil
 }
 
 // Kill kills node i, as in a crash.

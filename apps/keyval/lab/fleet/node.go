@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os/exec"
 	"slices"
 	"sync"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // A Node is a member's directory and addresses, and the process that last ran on them.
@@ -85,15 +87,19 @@ func (n *Node) Current() *Process {
 	return n.Process
 }
 
-// Ready returns an error unless the node knows a leader and has caught up with it.
+// Ready returns an error unless the node knows a leader and has caught up with it. With keyval's flags,
+// that is the verdict of /readyz, which needs no credentials.
 func (n *Node) Ready(ctx context.Context) error {
-	s, err := n.status(ctx)
+	if !n.Etcd {
+		return n.ask(ctx, http.MethodGet, "/readyz", "", new(api.Readiness))
+	}
+	s, err := n.etcdStatus(ctx)
 	switch {
 	case err != nil:
 		return err
-	case !s.hasLeader:
+	case s.leader == "":
 		return fmt.Errorf("%s knows no leader", n.ID)
-	case !s.caughtUp:
+	case !s.settled:
 		return fmt.Errorf("%s has not caught up", n.ID)
 	}
 	return nil

@@ -40,7 +40,7 @@ func TestReady(t *testing.T) {
 	const (
 		etcdReady = `{"leader":"7","version":"3.7.1","storageVersion":"3.7.0"}`
 		etcdVoter = `{"members":[{"name":"a"}]}`
-		ready     = `{"leader":{"id":"a"},"caught_up":true}`
+		ready     = `{}`
 		voter     = `{"members":[{"id":"a","role":"leader"}]}`
 	)
 	for _, tt := range []struct {
@@ -48,8 +48,7 @@ func TestReady(t *testing.T) {
 		status, members, want string
 	}{
 		{false, ready, voter, "<nil>"},
-		{false, `{"caught_up":true}`, voter, "a knows no leader"},
-		{false, `{"leader":{"id":"a"}}`, voter, "a has not caught up"},
+		{false, "", voter, "/readyz: 503 Service Unavailable: "},
 		{false, ready, `{"members":[{"id":"a","role":"nonvoter"}]}`, "a does not know a as a voter"},
 		{true, etcdReady, etcdVoter, "<nil>"},
 		{true, `{"leader":"7","version":"3.4.23"}`, etcdVoter, "<nil>"},
@@ -59,16 +58,60 @@ func TestReady(t *testing.T) {
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body := tt.members
-			if strings.HasSuffix(r.URL.Path, "/status") {
+			if strings.HasSuffix(r.URL.Path, "/status") || r.URL.Path == "/readyz" {
 				body = tt.status
 			}
 			w.Header().Set(api.HeaderNode, "a")
+			if body == "" {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
 			_, _ = w.Write([]byte(body)) // the client reports a failure
 		}))
 		c := Cluster{Nodes: []*Node{{ID: "a", HTTP: server.Listener.Addr().String(), Etcd: tt.etcd}}}
-		if got := fmt.Sprint(c.Ready(t.Context())); got != tt.want {
+		if got := strings.TrimPrefix(fmt.Sprint(c.Ready(t.Context())), server.URL); got != tt.want {
 			t.Errorf("with %s and %s: got %s, want %s", tt.status, tt.members, got, tt.want)
 		}
 		server.Close()
+	}
+}
+
+func TestFindLeader(t *testing.T) {
+	const (
+		leadsAsA  = `{"node":{"state":"leader"},"leader":{"id":"a"}}`
+		leadsAsB  = `{"node":{"state":"leader"},"leader":{"id":"b"}}`
+		followsB  = `{"node":{"state":"follower"},"leader":{"id":"b"}}`
+		candidate = `{"node":{"state":"candidate"}}`
+		down      = ""
+	)
+	for _, tt := range []struct {
+		name     string
+		etcd     bool
+		statuses []string
+		want     int
+	}{
+		{"agreement", false, []string{followsB, leadsAsB}, 1},
+		{"a node is down", false, []string{down, leadsAsB}, 1},
+		{"the leader is down", false, []string{followsB, down}, -1},
+		{"a deposed leader", false, []string{leadsAsA, leadsAsB}, -1},
+		{"a node without a leader", false, []string{candidate, leadsAsB}, -1},
+		{"etcd", true, []string{`{"header":{"member_id":"1"},"leader":"2"}`, `{"header":{"member_id":"2"},"leader":"2"}`}, 1},
+		{"etcd without a leader", true, []string{`{"header":{}}`}, -1},
+	} {
+		var c Cluster
+		for _, status := range tt.statuses {
+			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.Header().Set(api.HeaderNode, "any")
+				_, _ = w.Write([]byte(status)) // the client reports a failure
+			}))
+			t.Cleanup(server.Close)
+			exited := make(chan struct{})
+			if status == down {
+				close(exited)
+			}
+			c.Nodes = append(c.Nodes, &Node{HTTP: server.Listener.Addr().String(), Etcd: tt.etcd, Process: &Process{Exited: exited}})
+		}
+		if got, err := c.FindLeader(t.Context()); got != tt.want || (err != nil) != (tt.want < 0) {
+			t.Errorf("%s: got %d, %v; want %d", tt.name, got, err, tt.want)
+		}
 	}
 }

@@ -14,7 +14,11 @@ import (
 )
 
 // status is a node's own view.
-type status struct{ hasLeader, leads, caughtUp bool }
+type status struct {
+	leader  string // the leader's ID in the node's API; empty for none
+	leads   bool
+	settled bool // for etcd: its cluster has agreed on a storage version
+}
 
 // askTimeout limits one request, unless a node's Access says otherwise.
 const askTimeout = 5 * time.Second
@@ -29,7 +33,10 @@ func (n *Node) status(ctx context.Context) (status, error) {
 	}
 	defer kv.Close()
 	s, err := kv.Status(ctx, n.Endpoint())
-	return status{hasLeader: s.Leader != nil, leads: s.Node.State == "leader", caughtUp: s.CaughtUp}, err
+	if s.Leader == nil {
+		return status{}, err
+	}
+	return status{leader: s.Leader.ID, leads: s.Node.State == "leader"}, err
 }
 
 // voters returns the IDs of the voters that the node knows.
@@ -65,13 +72,15 @@ func (n *Node) etcdStatus(ctx context.Context) (status, error) {
 		}
 		Leader, Version, StorageVersion string
 	}
-	err := n.askEtcd(ctx, "/v3/maintenance/status", "{}", &s)
-	hasLeader := s.Leader != "" && s.Leader != "0"
+	err := n.ask(ctx, http.MethodPost, "/v3/maintenance/status", "{}", &s)
+	if s.Leader == "" || s.Leader == "0" {
+		return status{}, err
+	}
 	// A new cluster of etcd serves clients before its members have agreed on a storage version. Before
 	// 3.6 there is none.
 	release := minorVersion(s.Version)
 	settled := release == minorVersion(s.StorageVersion) || release == "3.4" || release == "3.5"
-	return status{hasLeader: hasLeader, leads: hasLeader && s.Leader == s.Header.MemberID, caughtUp: settled}, err
+	return status{leader: s.Leader, leads: s.Leader == s.Header.MemberID, settled: settled}, err
 }
 
 // minorVersion returns 3.6 for 3.6.1.
@@ -86,7 +95,7 @@ func (n *Node) etcdVoters(ctx context.Context) (ids []string, err error) {
 			IsLearner bool
 		}
 	}
-	err = n.askEtcd(ctx, "/v3/cluster/member/list", `{"linearizable":true}`, &list)
+	err = n.ask(ctx, http.MethodPost, "/v3/cluster/member/list", `{"linearizable":true}`, &list)
 	for _, m := range list.Members {
 		if !m.IsLearner {
 			ids = append(ids, m.Name)
@@ -95,9 +104,10 @@ func (n *Node) etcdVoters(ctx context.Context) (ids []string, err error) {
 	return ids, err
 }
 
-// askEtcd calls etcd's JSON gateway, so that this package needs no gRPC.
-func (n *Node) askEtcd(ctx context.Context, path, request string, response any) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, n.Endpoint()+path, strings.NewReader(request))
+// ask sends a request without credentials. It calls etcd's JSON gateway too, so that this package
+// needs no gRPC.
+func (n *Node) ask(ctx context.Context, method, path, request string, response any) error {
+	r, err := http.NewRequestWithContext(ctx, method, n.Endpoint()+path, strings.NewReader(request))
 	if err != nil {
 		return err
 	}

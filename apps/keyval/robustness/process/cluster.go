@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -165,7 +164,7 @@ func (c *Cluster) startNodes(ctx context.Context) error {
 		}
 	}
 	for _, n := range c.nodes {
-		if err := c.awaitJoined(ctx, n); err != nil {
+		if err := c.awaitVoter(ctx, n); err != nil {
 			return err
 		}
 	}
@@ -174,25 +173,13 @@ func (c *Cluster) startNodes(ctx context.Context) error {
 
 var errEnded = errors.New("process exited")
 
-// awaitVoter waits until the node is a voter and has caught up with the leader.
+// awaitVoter waits until the node is a voter and ready, as an operator must before giving up another
+// node's disk.
 func (c *Cluster) awaitVoter(ctx context.Context, n *node) error {
-	return c.await(ctx, n, "a voter", isVoter)
-}
-
-// awaitJoined waits until a new node is a voter and ready, as an operator must before giving up
-// another node's disk.
-func (c *Cluster) awaitJoined(ctx context.Context, n *node) error {
-	if err := c.awaitVoter(ctx, n); err != nil {
-		return err
-	}
-	return c.await(ctx, n, "ready", c.isReady)
-}
-
-func (c *Cluster) await(ctx context.Context, n *node, what string, is func(context.Context, *node) error) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	for {
-		err := is(ctx, n)
+		err := isVoter(ctx, n)
 		if err == nil {
 			return nil
 		}
@@ -202,27 +189,10 @@ func (c *Cluster) await(ctx context.Context, n *node, what string, is func(conte
 		case <-c.canceled:
 			return errors.New("run aborted")
 		case <-ctx.Done():
-			return fmt.Errorf("%s did not become %s: %w; output: %s", n.ID, what, err, n.Current().LastWords())
+			return fmt.Errorf("%s did not become a ready voter: %w; output: %s", n.ID, err, n.Current().LastWords())
 		case <-time.After(pollInterval):
 		}
 	}
-}
-
-func (c *Cluster) isReady(ctx context.Context, n *node) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.Endpoint()+"/readyz", nil)
-	if err != nil {
-		return err
-	}
-	request.Close = true
-	resp, err := (&http.Client{Transport: c.transport(""), Timeout: 2 * time.Second}).Do(request)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close() //nolint:errcheck // only the status is needed
-	if resp.StatusCode != http.StatusOK {
-		return errors.New(resp.Status)
-	}
-	return nil
 }
 
 func isVoter(ctx context.Context, n *node) error {

@@ -89,7 +89,7 @@ func (c *Cluster) renew(n *node) {
 	c.must(os.RemoveAll(n.Dir))
 	n.generations++
 	c.must(n.start())
-	c.must(c.awaitJoined(context.Background(), n))
+	c.must(c.awaitVoter(context.Background(), n))
 }
 
 // drain keeps a node from leading for a while, as an operator would before a restart.
