@@ -41,7 +41,7 @@ func (o *ownCluster) asker(name string) *asker {
 // ask sends the operation as a separate HTTP request.
 func (a *asker) ask(t *testing.T, n *node, o mux.Operation) int {
 	t.Helper()
-	r, err := http.NewRequest(o.Method, "https://"+n.haddr+o.Target, strings.NewReader(string(o.Body)))
+	r, err := http.NewRequest(o.Method, "https://"+n.HTTP+o.Target, strings.NewReader(string(o.Body)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func (a *asker) ask(t *testing.T, n *node, o mux.Operation) int {
 func (a *asker) onStream(t *testing.T, n *node, o mux.Operation) int {
 	t.Helper()
 	if a.streams[n] == nil {
-		c, err := mux.Open(t.Context(), a, "https://"+n.haddr, a.shows.Clone())
+		c, err := mux.Open(t.Context(), a, "https://"+n.HTTP, a.shows.Clone())
 		if err != nil && a.name == "" && strings.Contains(err.Error(), "401") {
 			return http.StatusUnauthorized
 		}
@@ -120,10 +120,10 @@ func TestEveryNodeEnforcesPermissions(t *testing.T) {
 			}
 			for _, n := range o.nodes {
 				if got := a.ask(t, n, c.o); got != want {
-					t.Errorf("%s %s by %q at %s: got %d, want %d", c.o.Method, c.o.Target, a.name, n.id, got, want)
+					t.Errorf("%s %s by %q at %s: got %d, want %d", c.o.Method, c.o.Target, a.name, n.ID, got, want)
 				}
 				if got := a.onStream(t, n, c.o); got != want {
-					t.Errorf("%s %s by %q on a stream of %s: got %d, want %d", c.o.Method, c.o.Target, a.name, n.id, got, want)
+					t.Errorf("%s %s by %q on a stream of %s: got %d, want %d", c.o.Method, c.o.Target, a.name, n.ID, got, want)
 				}
 			}
 		}
@@ -139,10 +139,10 @@ func TestEveryNodeEnforcesPermissions(t *testing.T) {
 		}
 		for _, n := range o.nodes {
 			if got := anna.ask(t, n, read); got != change.want {
-				t.Errorf("after change %d: got %d at %s, want %d", i, got, n.id, change.want)
+				t.Errorf("after change %d: got %d at %s, want %d", i, got, n.ID, change.want)
 			}
 			if got := anna.onStream(t, n, read); got != change.want {
-				t.Errorf("after change %d: got %d on a stream of %s, want %d", i, got, n.id, change.want)
+				t.Errorf("after change %d: got %d on a stream of %s, want %d", i, got, n.ID, change.want)
 			}
 		}
 	}

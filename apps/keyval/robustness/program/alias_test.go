@@ -38,17 +38,17 @@ func (c *cluster) checkAliasIsRefused(member *node) {
 	members := c.running()
 	before, term := c.members(members...), c.leader().mustStatus().Term
 	w := startWriting("key", members...)
-	aliases := aliasesOf(t, member.raddr)
+	aliases := aliasesOf(t, member.Raft)
 
 	n := c.node()
-	if err := n.launch(errorsOnly, "-raddr-adv", aliases[0], "-join", member.haddr); err != nil {
+	if err := n.launch(errorsOnly, "-raddr-adv", aliases[0], "-join", member.HTTP); err != nil {
 		t.Fatal(err)
 	}
 	body := fmt.Sprintf(`{"id":"ghost","addr":%q}`, aliases[1])
 	if err := member.ask(http.MethodPost, "/join", body).is(http.StatusUnprocessableEntity, "unreachable"); err != nil {
 		t.Errorf("the ghost: %v", err)
 	}
-	n.expectRefused(t, n.id, aliases[0], "-raddr-adv")
+	n.expectRefused(t, n.ID, aliases[0], "-raddr-adv")
 
 	w.awaitMore(t, 20)
 	c.awaitKeys(w.stop(), members...)
@@ -57,7 +57,7 @@ func (c *cluster) checkAliasIsRefused(member *node) {
 		t.Errorf("the term is now %d and was %d: the leader was deposed", now, term)
 	}
 	// The node can join at its own address.
-	n.start("-join", member.haddr)
+	n.start("-join", member.HTTP)
 	c.members(c.nodes...)
 }
 

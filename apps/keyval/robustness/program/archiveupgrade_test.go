@@ -47,7 +47,7 @@ func testArchiveAcrossUpgrade(t *testing.T, c *fixture) {
 		}
 		return nil
 	})
-	dir, endpoints := filepath.Join(c.dir, "archive"), fmt.Sprintf("-endpoints=%s,%s,%s", c.nodes[0].haddr, c.nodes[1].haddr, c.nodes[2].haddr)
+	dir, endpoints := filepath.Join(c.dir, "archive"), fmt.Sprintf("-endpoints=%s,%s,%s", c.nodes[0].HTTP, c.nodes[1].HTTP, c.nodes[2].HTTP)
 	archiver, err := fleet.Start(dir+".log", binary, "archive", "run", endpoints, dir)
 	if err != nil {
 		t.Fatal(err)
@@ -106,7 +106,7 @@ func TestArchiveOfEarlierReleaseIsContinued(t *testing.T) {
 			n.program, n.env = program, []string{holdFormatOf(release)}
 			n.start()
 			n.awaitReady()
-			archiver, err := fleet.Start(fmt.Sprint(dir, turn, ".log"), program, "archive", "run", "-endpoints", n.haddr, "-interval", "1s", dir)
+			archiver, err := fleet.Start(fmt.Sprint(dir, turn, ".log"), program, "archive", "run", "-endpoints", n.HTTP, "-interval", "1s", dir)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -115,7 +115,7 @@ func TestArchiveOfEarlierReleaseIsContinued(t *testing.T) {
 				n.put("turn", fmt.Sprint(turn))
 				s := n.mustStatus()
 				await(t, "the archive to have the write", func() error {
-					if r := run(t, "restore", "-endpoints", n.haddr, "-dry-run", "-archive", dir, "-at", fmt.Sprint("r", s.Revision)); r.code != 0 {
+					if r := run(t, "restore", "-endpoints", n.HTTP, "-dry-run", "-archive", dir, "-at", fmt.Sprint("r", s.Revision)); r.code != 0 {
 						return errors.New(r.stderr)
 					}
 					return nil

@@ -62,7 +62,7 @@ func TestBackupAndRestore(t *testing.T) {
 		kill9(old)
 		killing.Go(func() {
 			if err := old.tryStart(); err != nil {
-				t.Errorf("start %s: %v", old.id, err)
+				t.Errorf("start %s: %v", old.ID, err)
 			}
 		})
 	}})

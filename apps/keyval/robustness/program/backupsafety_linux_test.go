@@ -31,7 +31,7 @@ func TestBackupToDevStdout(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 1)
 	for _, command := range []string{"backup", "debug"} {
-		r := runIn(t, c.dir, command, "-endpoints", c.nodes[0].haddr, "/dev/stdout")
+		r := runIn(t, c.dir, command, "-endpoints", c.nodes[0].HTTP, "/dev/stdout")
 		if _, message, found := strings.Cut(r.stdout, "wrote /dev/stdout"); r.code != 0 || r.stdout == "" || found {
 			t.Errorf("%s exited with %d after %d bytes and the message %q: %s", command, r.code, len(r.stdout), message, r.stderr)
 		}
@@ -64,7 +64,7 @@ func TestNewestBackupIsKept(t *testing.T) {
 		{"20200101-000012", []string{"20200101-000012", "20261212-030000"}},
 	} {
 		cmd := exec.CommandContext(t.Context(), "sh", "../../../../deploy/package/backup.sh", backups, "2")
-		cmd.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "NOW=" + test.now, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr}
+		cmd.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "NOW=" + test.now, "KEYVAL_ENDPOINTS=" + c.nodes[0].HTTP}
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -96,7 +96,7 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 	if err := os.WriteFile(token, []byte(runIn(t, o.dir, "token", "add", "-user=ops", "ops").stdout), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o.does(0, "ops", "login", "-token-file", token, o.nodes[0].haddr)
+	o.does(0, "ops", "login", "-token-file", token, o.nodes[0].HTTP)
 	if got := runIn(t, o.dir, "restore", "-access", file); got.code != 1 || !strings.Contains(got.stderr, "log in as a user who is") {
 		t.Errorf("restore -access as ops: got %+v, want exit code 1 and a remedy", got)
 	}
@@ -109,12 +109,12 @@ func TestLoginAfterUsersAreRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := own.Folder(o.nodes[0].security())
-	got := run(t, "user", "passwd", "-password-file", password, "-endpoints", o.nodes[0].haddr,
+	got := run(t, "user", "passwd", "-password-file", password, "-endpoints", o.nodes[0].HTTP,
 		"-ca", filepath.Join(string(dir), "ca.crt"), "-cert", filepath.Join(string(dir), "node.crt"), "-key", filepath.Join(string(dir), "node.key"), "root")
 	if got.code != 0 || !strings.Contains(got.stdout, "root") {
 		t.Errorf("user passwd: got %+v, want that the password of root was changed", got)
 	}
-	o.does(0, "as root", "login", "-user=root", "-password-file", password, o.nodes[0].haddr)
+	o.does(0, "as root", "login", "-user=root", "-password-file", password, o.nodes[0].HTTP)
 	o.does(0, "", "restore", file)
 	if got := runIn(t, o.dir, "events").stdout; strings.Count(got, "replaced all keys, users") != 1 {
 		t.Errorf("got the events\n%s\nwant that only the first restore replaced the users", got)
@@ -134,7 +134,7 @@ func TestCommandsSyncTheDirectory(t *testing.T) {
 			dir := t.TempDir()
 			inject := []string{"-f", "-o", os.DevNull, "-P", dir, "-e", "inject=fsync:error=" + errno, binary}
 			cmd := exec.CommandContext(t.Context(), "strace", slices.Concat(inject, args)...)
-			cmd.Dir, cmd.Env = dir, []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + n.haddr}
+			cmd.Dir, cmd.Env = dir, []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + n.HTTP}
 			out, err := cmd.CombinedOutput()
 			if (err != nil) != fails || strings.Contains(string(out), "power loss") != fails {
 				t.Errorf("%s with %s: got error %v, want failure %t:\n%s", args, errno, err, fails, out)
@@ -142,7 +142,7 @@ func TestCommandsSyncTheDirectory(t *testing.T) {
 		}
 	}
 	backup := filepath.Join(c.dir, "backup")
-	if r := runIn(t, c.dir, "backup", "-endpoints", n.haddr, backup); r.code != 0 {
+	if r := runIn(t, c.dir, "backup", "-endpoints", n.HTTP, backup); r.code != 0 {
 		t.Fatal(r.stderr)
 	}
 	check("backup", "file")
@@ -151,7 +151,7 @@ func TestCommandsSyncTheDirectory(t *testing.T) {
 	check("cert", "init", ".")
 	check("cert", "init", "new/ca")
 	kill9(n)
-	check("log", "backup", "-file", "file", n.dir)
+	check("log", "backup", "-file", "file", n.Dir)
 }
 
 // The parent of a symbolic link is not the directory that holds the link.
@@ -162,8 +162,8 @@ func TestRestoreNamesTheSavedFile(t *testing.T) {
 	if err := os.Symlink(t.TempDir(), filepath.Join(dir, "link")); err != nil {
 		t.Fatal(err)
 	}
-	runIn(t, dir, "backup", "-endpoints", n.haddr, "backup")
-	r := runIn(t, dir, "restore", "-endpoints", n.haddr, "-yes", "-save", "link/../saved", "backup")
+	runIn(t, dir, "backup", "-endpoints", n.HTTP, "backup")
+	r := runIn(t, dir, "restore", "-endpoints", n.HTTP, "-yes", "-save", "link/../saved", "backup")
 	_, advice, found := strings.Cut(r.stderr, "run:\n  keyval ")
 	if !found {
 		t.Fatalf("got no command to return with:\n%s", r.stderr)

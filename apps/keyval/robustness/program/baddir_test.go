@@ -19,24 +19,24 @@ func TestDirectoryRejectsMismatchedSettings(t *testing.T) {
 		n := c.found()
 		n.put("user1", "batman")
 		addrs := []string{errorsOnly, "-haddr", freeAddr(t), "-raddr", freeAddr(t)}
-		with := func(args ...string) []string { return append(append(addrs[:len(addrs):len(addrs)], args...), n.dir) }
+		with := func(args ...string) []string { return append(append(addrs[:len(addrs):len(addrs)], args...), n.Dir) }
 
-		run(t, with()...).expect(t, 1, n.dir, "in use by another keyval")
+		run(t, with()...).expect(t, 1, n.Dir, "in use by another keyval")
 		n.put("user2", "robin") // the running node is unaffected
 		if code := n.term(); code != 0 {
 			t.Errorf("it exited with %d", code)
 		}
 
-		untouched(t, n.dir)
-		run(t, with("-id=node7")...).expect(t, 1, n.dir, "-id="+n.id, "node7")
+		untouched(t, n.Dir)
+		run(t, with("-id=node7")...).expect(t, 1, n.Dir, "-id="+n.ID, "node7")
 		for _, other := range durableStores {
 			if other != store {
-				run(t, with("-log-store="+other)...).expect(t, 1, n.dir, "-log-store="+store)
+				run(t, with("-log-store="+other)...).expect(t, 1, n.Dir, "-log-store="+store)
 			}
 		}
 
-		file := filepath.Join(n.dir, "keyval.json")
-		right := marker(t, n.dir)
+		file := filepath.Join(n.Dir, "keyval.json")
+		right := marker(t, n.Dir)
 		write(t, file, strings.Replace(right, `"format": 1`, `"format": 1000`, 1))
 		run(t, with()...).expect(t, 1, file, "format 1000", "upgrade")
 		write(t, file, right[:len(right)/2])
@@ -52,21 +52,21 @@ func TestNodeStartsAfterRefusedStart(t *testing.T) {
 		n := c.found()
 		n.put("user1", "batman")
 		kill9(n)
-		addrs := []string{errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr}
-		run(t, append(addrs, "-id=node7", n.dir)...).expect(t, 1, "-id="+n.id)
+		addrs := []string{errorsOnly, "-haddr", n.HTTP, "-raddr", n.Raft}
+		run(t, append(addrs, "-id=node7", n.Dir)...).expect(t, 1, "-id="+n.ID)
 		n.start()
 		c.awaitKey("user1", "batman", n)
 
 		// Without -id and -log-store, the node uses the stored values.
 		kill9(n)
 		home := t.TempDir()
-		p := launch(t, home, []string{"HOME=" + home}, append(addrs, n.dir)...)
-		n.process = p
+		p := launch(t, home, []string{"HOME=" + home}, append(addrs, n.Dir)...)
+		n.adopt(p)
 		if err := p.awaitServing(t); err != nil {
 			t.Fatal(err)
 		}
 		c.awaitKey("user1", "batman", n)
-		if s := n.mustStatus(); s.Node.ID != n.id || s.LogStore != store {
+		if s := n.mustStatus(); s.Node.ID != n.ID || s.LogStore != store {
 			t.Errorf("it is %s with the log store %s", s.Node.ID, s.LogStore)
 		}
 	})
@@ -119,11 +119,11 @@ func TestDirectoryWithoutPermission(t *testing.T) {
 	n := newCluster(t, "").found()
 	n.term()
 	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(n.dir)); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(n.Dir)); err != nil {
 		t.Fatal(err)
 	}
 	user := unprivileged(t, dir)
-	serve := []string{errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr}
+	serve := []string{errorsOnly, "-haddr", n.HTTP, "-raddr", n.Raft}
 	for _, denied := range []string{dir, filepath.Join(dir, "log")} {
 		chmod(t, denied, 0)
 		for _, command := range [][]string{serve, {"log", "verify"}, {"log", "inspect"}, {"log", "migrate", "-to=pebble"}, {"recover"}} {
@@ -144,10 +144,10 @@ func TestDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 		other.put("user1", "superman")
 		kill9(other)
 
-		before := marker(t, other.dir)
-		run(t, errorsOnly, "-haddr", other.haddr, "-raddr", other.raddr, "-join", n.haddr, other.dir).
-			expect(t, 1, other.dir, n.mustStatus().ClusterID, "keyval rejoin -join")
-		if after := marker(t, other.dir); after != before {
+		before := marker(t, other.Dir)
+		run(t, errorsOnly, "-haddr", other.HTTP, "-raddr", other.Raft, "-join", n.HTTP, other.Dir).
+			expect(t, 1, other.Dir, n.mustStatus().ClusterID, "keyval rejoin -join")
+		if after := marker(t, other.Dir); after != before {
 			t.Errorf("the marker is %s, and was %s", after, before)
 		}
 		c.members(n)
@@ -168,14 +168,14 @@ func TestInvalidLogStoreLeavesDirectoryUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the marker", func() error {
-		_, err := os.Stat(filepath.Join(n.dir, "log", "raft.db"))
+		_, err := os.Stat(filepath.Join(n.Dir, "log", "raft.db"))
 		return err
 	})
 	if code := n.term(); code != 0 {
 		t.Errorf("it exited with %d", code)
 	}
-	untouched(t, n.dir)
-	run(t, errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr, "-log-store=wal:segment=bogus", n.dir).
+	untouched(t, n.Dir)
+	run(t, errorsOnly, "-haddr", n.HTTP, "-raddr", n.Raft, "-log-store=wal:segment=bogus", n.Dir).
 		expect(t, 2, "segment=bogus")
 }
 
@@ -214,11 +214,11 @@ func TestPortInUseLeavesDirectoryUnchanged(t *testing.T) {
 	if code := n.term(); code != 0 {
 		t.Errorf("it exited with %d", code)
 	}
-	before := marker(t, n.dir)
-	for _, addrs := range [][]string{{"-haddr", taken, "-raddr", n.raddr}, {"-haddr", n.haddr, "-raddr", taken}} {
-		run(t, append(addrs, errorsOnly, n.dir)...).expect(t, 1, taken)
+	before := marker(t, n.Dir)
+	for _, addrs := range [][]string{{"-haddr", taken, "-raddr", n.Raft}, {"-haddr", n.HTTP, "-raddr", taken}} {
+		run(t, append(addrs, errorsOnly, n.Dir)...).expect(t, 1, taken)
 	}
-	if after := marker(t, n.dir); after != before {
+	if after := marker(t, n.Dir); after != before {
 		t.Errorf("the marker is %s, and was %s", after, before)
 	}
 	n.start()

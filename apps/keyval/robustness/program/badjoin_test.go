@@ -25,23 +25,23 @@ func TestRefusedJoinsLeaveClusterUnchanged(t *testing.T) {
 		member := others(c.nodes, asked)[0]
 
 		n := c.node()
-		n.id = member.id
-		if err := n.launch(errorsOnly, "-join", asked.haddr); err != nil {
+		n.ID = member.ID
+		if err := n.launch(errorsOnly, "-join", asked.HTTP); err != nil {
 			t.Fatal(err)
 		}
-		n.expectRefused(t, member.id, "-id")
-		n.id = "node3"
-		for _, flag := range []string{"-raddr-adv=" + member.raddr, "-haddr-adv=" + member.haddr} {
-			if err := n.launch(errorsOnly, flag, "-join", asked.haddr); err != nil {
+		n.expectRefused(t, member.ID, "-id")
+		n.ID = "node3"
+		for _, flag := range []string{"-raddr-adv=" + member.Raft, "-haddr-adv=" + member.HTTP} {
+			if err := n.launch(errorsOnly, flag, "-join", asked.HTTP); err != nil {
 				t.Fatal(err)
 			}
 			_, addr, _ := strings.Cut(flag, "=")
-			n.expectRefused(t, addr, "keyval members remove "+member.id)
+			n.expectRefused(t, addr, "keyval members remove "+member.ID)
 		}
 		checkSameMembers(t, before, c.members(c.nodes[:3]...))
 
 		// With correct flags, the refused node can join with the same directory.
-		n.start("-join", asked.haddr)
+		n.start("-join", asked.HTTP)
 		c.members(c.nodes...)
 		c.awaitKey("user1", "batman", n)
 	})
@@ -56,11 +56,11 @@ func TestInterruptedJoinNeverBootstrapsCluster(t *testing.T) {
 		left := c.follower()
 		kill9(others(c.nodes, left)...) // there is no quorum to admit anyone
 		n := c.node()
-		if err := n.launch("-join", left.haddr); err != nil {
+		if err := n.launch("-join", left.HTTP); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "the cluster's id in the marker", func() error {
-			b, err := os.ReadFile(filepath.Join(n.dir, "keyval.json"))
+			b, err := os.ReadFile(filepath.Join(n.Dir, "keyval.json"))
 			if err == nil && !strings.Contains(string(b), left.mustStatus().ClusterID) {
 				err = fmt.Errorf("it is %s", b)
 			}
@@ -72,7 +72,7 @@ func TestInterruptedJoinNeverBootstrapsCluster(t *testing.T) {
 		}
 		result{n.Code(t), n.Stdout.String(), n.Stderr.String()}.expect(t, 1, "has not finished joining", "-join")
 		c.startAll(others(c.nodes, left, n)...)
-		n.start("-join", left.haddr)
+		n.start("-join", left.HTTP)
 		c.awaitKey("user1", "batman", n)
 	})
 }
@@ -111,7 +111,7 @@ func TestJoinOfUnreachableNodePreservesQuorum(t *testing.T) {
 			// A real node that advertises the wrong address is refused too, and can join once that is
 			// fixed.
 			n := c.node()
-			if err := n.launch(errorsOnly, "-raddr-adv", freeAddr(t), "-join", c.nodes[0].haddr); err != nil {
+			if err := n.launch(errorsOnly, "-raddr-adv", freeAddr(t), "-join", c.nodes[0].HTTP); err != nil {
 				t.Fatal(err)
 			}
 			body := fmt.Sprintf(`{"id":"ghost","addr":%q}`, freeAddr(t))
@@ -119,11 +119,11 @@ func TestJoinOfUnreachableNodePreservesQuorum(t *testing.T) {
 				a := c.nodes[0].ask(http.MethodPost, "/join", body)
 				return a.is(http.StatusUnprocessableEntity, "unreachable")
 			})
-			n.expectRefused(t, n.id, "-raddr-adv")
+			n.expectRefused(t, n.ID, "-raddr-adv")
 			w.awaitMore(t, 20)
 			c.awaitKeys(w.stop(), c.nodes[:size]...)
 			c.members(c.nodes[:size]...)
-			n.start("-join", c.nodes[0].haddr)
+			n.start("-join", c.nodes[0].HTTP)
 			c.members(c.nodes...)
 			c.awaitKey("user1", "batman", n)
 		})
@@ -135,7 +135,7 @@ func TestJoinAtARaftAddress(t *testing.T) {
 	c := newCluster(t, "")
 	founder := c.found()
 	n := c.node()
-	if err := n.launch(errorsOnly, "-join", founder.raddr); err != nil {
+	if err := n.launch(errorsOnly, "-join", founder.Raft); err != nil {
 		t.Fatal(err)
 	}
 	result{n.Code(t), n.Stdout.String(), n.Stderr.String()}.expect(t, 1, "is not a keyval node", "Raft address")
@@ -204,7 +204,7 @@ func TestJoinRejectsNonKeyvalServer(t *testing.T) {
 			c := newCluster(t, "")
 			n := c.found()
 			joins := c.node()
-			joins.start("-join", addr+","+n.haddr)
+			joins.start("-join", addr+","+n.HTTP)
 			c.members(n, joins)
 		})
 	}

@@ -32,7 +32,7 @@ func TestBench(t *testing.T) {
 		args []string
 		want []string
 	}{
-		{"a cluster", []string{"-endpoints", n.haddr, "-read-ratio=0.5", "-rate=500"}, []string{n.haddr + "/0"}},
+		{"a cluster", []string{"-endpoints", n.HTTP, "-read-ratio=0.5", "-rate=500"}, []string{n.HTTP + "/0"}},
 		{"log stores", []string{"-log-stores=pebble:memtable=32MiB,cache=16MiB,bolt", "-nodes=1", "-turns=1", "-read-ratio=0.5", "-client=go"}, []string{"pebble:memtable=32MiB,cache=16MiB/1", "bolt/1"}},
 		{"sizes", []string{"-nodes=1,3", "-turns=1", "-read-ratio=0.5", "-duration=1s"}, []string{"wal/1", "wal/3"}},
 	} {
@@ -63,16 +63,16 @@ func TestBench(t *testing.T) {
 	}
 	// A flag overrides the environment, which may name a cluster in production.
 	dir := t.TempDir()
-	p := launch(t, dir, []string{"HOME=" + dir, "KEYVAL_ENDPOINTS=" + n.haddr}, "bench", "-o=json", "-nodes=1", "-turns=1", "-duration=1s", "-keys=100")
-	if code := p.Code(t); code != 0 || strings.Contains(p.Stdout.String(), n.haddr) {
+	p := launch(t, dir, []string{"HOME=" + dir, "KEYVAL_ENDPOINTS=" + n.HTTP}, "bench", "-o=json", "-nodes=1", "-turns=1", "-duration=1s", "-keys=100")
+	if code := p.Code(t); code != 0 || strings.Contains(p.Stdout.String(), n.HTTP) {
 		t.Errorf("bench -nodes with KEYVAL_ENDPOINTS: exit code %d and %s%s, want a temporary cluster", code, p.Stdout.String(), p.Stderr.String())
 	}
-	for _, args := range [][]string{{"-nodes=3,"}, {"-nodes=3,10"}, {"-nodes=3,5", "-compare", n.haddr}} {
+	for _, args := range [][]string{{"-nodes=3,"}, {"-nodes=3,10"}, {"-nodes=3,5", "-compare", n.HTTP}} {
 		if r := run(t, append([]string{"bench"}, args...)...); r.code != 2 || !strings.Contains(r.stderr, "-nodes") {
 			t.Errorf("bench %v: exit code %d and %q, want a usage error about -nodes", args, r.code, r.stderr)
 		}
 	}
-	if r := run(t, "list", "-endpoints", n.haddr, "-count"); r.stdout != "0\n" {
+	if r := run(t, "list", "-endpoints", n.HTTP, "-count"); r.stdout != "0\n" {
 		t.Errorf("it left %s keys: %s", strings.TrimSpace(r.stdout), r.stderr)
 	}
 }
@@ -83,7 +83,7 @@ func TestBenchOverHTTPS(t *testing.T) {
 	n := s.node(t)
 	n.start()
 	for _, client := range []string{"go", "http"} {
-		got := run(t, "bench", "-ca", s.files.CA, "-cert", s.files.Cert, "-key", s.files.Key, "-endpoints", n.haddr, "-duration=3s", "-clients=8", "-client", client)
+		got := run(t, "bench", "-ca", s.files.CA, "-cert", s.files.Cert, "-key", s.files.Key, "-endpoints", n.HTTP, "-duration=3s", "-clients=8", "-client", client)
 		if got.code != 0 || !strings.Contains(got.stdout, "writes") {
 			t.Errorf("-client %s: got %+v, want writes", client, got)
 		}

@@ -18,12 +18,11 @@ import (
 // expecting adds n nodes that will bootstrap a cluster together. Each is given all addresses.
 func (c *cluster) expecting(n int) {
 	c.t.Helper()
-	var addrs []string
 	for range n {
-		addrs = append(addrs, c.node().haddr)
+		c.node()
 	}
 	for _, n := range c.nodes {
-		n.flags = []string{fmt.Sprint("-bootstrap-expect=", len(addrs)), "-join", strings.Join(addrs, ",")}
+		n.flags = c.fleet().BootstrapFlags()
 	}
 }
 
@@ -48,7 +47,7 @@ func TestNodesStartedTogetherFormOneCluster(t *testing.T) {
 			id := c.oneCluster()
 			c.nodes[0].put("user1", "batman")
 
-			founder := c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return strings.HasPrefix(id, n.id+".") })]
+			founder := c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return strings.HasPrefix(id, n.ID+".") })]
 			kill9(founder)
 			founder.wipe()
 			founder.start()
@@ -70,7 +69,7 @@ func TestBootstrapReportsMissingNodes(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		if a.status != http.StatusServiceUnavailable || !strings.Contains(a.body, "waiting for the node at "+c.nodes[2].haddr) {
+		if a.status != http.StatusServiceUnavailable || !strings.Contains(a.body, "waiting for the node at "+c.nodes[2].HTTP) {
 			return fmt.Errorf("it says %v", a)
 		}
 		return nil
@@ -113,7 +112,7 @@ func TestFoundingSettings(t *testing.T) {
 				n.program = binary
 			}
 			if test.interrupted {
-				path := filepath.Join(n.dir, "keyval.json")
+				path := filepath.Join(n.Dir, "keyval.json")
 				marker, err := os.ReadFile(path)
 				if err == nil {
 					err = os.WriteFile(path, bytes.Replace(marker, []byte(`"member": true`), []byte(`"member": false`), 1), 0o600)

@@ -43,7 +43,7 @@ func (a answer) is(status int, code string) error {
 
 // do sends a request as curl would, with curl's default Content-Type.
 func (n *node) do(method, path, body string) (answer, error) {
-	req, err := http.NewRequest(method, "http://"+n.haddr+path, strings.NewReader(body))
+	req, err := http.NewRequest(method, "http://"+n.HTTP+path, strings.NewReader(body))
 	if err != nil {
 		return answer{}, err
 	}
@@ -69,7 +69,7 @@ func (e unansweredError) Unwrap() error { return e.error }
 
 func (e unansweredError) Final() error {
 	if e.asked.process == nil {
-		return fmt.Errorf("%s was never started", e.asked.id)
+		return fmt.Errorf("%s was never started", e.asked.ID)
 	}
 	if e.asked.Running() {
 		return nil
@@ -78,7 +78,7 @@ func (e unansweredError) Final() error {
 	if lines := append(e.asked.Stdout.Lines(), e.asked.Stderr.Lines()...); len(lines) > 0 {
 		last = lines[len(lines)-1]
 	}
-	return fmt.Errorf("%s cannot answer because its process has exited (%v); its last line is: %s", e.asked.id, e.asked.Cmd.ProcessState, last)
+	return fmt.Errorf("%s cannot answer because its process has exited (%v); its last line is: %s", e.asked.ID, e.asked.Cmd.ProcessState, last)
 }
 
 // ask is like do, but fails the test if there is no response.
@@ -86,7 +86,7 @@ func (n *node) ask(method, path, body string) answer {
 	n.c.t.Helper()
 	a, err := n.do(method, path, body)
 	if err != nil {
-		n.c.t.Fatalf("%s %s at %s: %v", method, path, n.id, err)
+		n.c.t.Fatalf("%s %s at %s: %v", method, path, n.ID, err)
 	}
 	return a
 }
@@ -137,7 +137,7 @@ func (n *node) tryPut(key, value string) error {
 // put retries a write until it is acknowledged, because an election may be in progress.
 func (n *node) put(key, value string) {
 	n.c.t.Helper()
-	await(n.c.t, fmt.Sprintf("a write of %s at %s", key, n.id), func() error { return n.tryPut(key, value) })
+	await(n.c.t, fmt.Sprintf("a write of %s at %s", key, n.ID), func() error { return n.tryPut(key, value) })
 }
 
 // has returns an error unless key has the given value in the node's own state.
@@ -147,7 +147,7 @@ func (n *node) has(key, value string) error {
 		return err
 	}
 	if want := object(key, value) + "\n"; a.status != http.StatusOK || a.body != want {
-		return fmt.Errorf("%s reads at %s as %v, want 200 %s", key, n.id, a, want)
+		return fmt.Errorf("%s reads at %s as %v, want 200 %s", key, n.ID, a, want)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (n *node) lacks(key string) error {
 func (c *cluster) awaitKey(key, value string, nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		await(c.t, key+" at "+n.id, func() error { return n.has(key, value) })
+		await(c.t, key+" at "+n.ID, func() error { return n.has(key, value) })
 	}
 }
 
@@ -193,7 +193,7 @@ func (n *node) getJSON(path string, to any) error {
 		return err
 	}
 	if a.status != http.StatusOK {
-		return fmt.Errorf("GET %s at %s: %v", path, n.id, a)
+		return fmt.Errorf("GET %s at %s: %v", path, n.ID, a)
 	}
 	return json.Unmarshal([]byte(a.body), to)
 }
@@ -221,7 +221,7 @@ func (n *node) cluster() (c api.Cluster, err error) {
 // events.
 func (n *node) awaitEvents(kinds ...string) {
 	n.c.t.Helper()
-	await(n.c.t, "events at "+n.id, func() error {
+	await(n.c.t, "events at "+n.ID, func() error {
 		var all api.Timeline
 		if err := n.getJSON("/timeline", &all); err != nil {
 			return err
@@ -243,9 +243,11 @@ func (n *node) awaitEvents(kinds ...string) {
 // awaitReady waits until the node reports that it is ready.
 func (n *node) awaitReady() {
 	n.c.t.Helper()
-	await(n.c.t, n.id+" to be ready", func() error {
-		var r api.Readiness
-		return n.getJSON("/readyz", &r)
+	await(n.c.t, n.ID+" to be ready", func() error {
+		if err := n.Ready(n.c.t.Context()); err != nil {
+			return unansweredError{err, n}
+		}
+		return nil
 	})
 }
 
@@ -253,8 +255,8 @@ func (n *node) awaitReady() {
 // dead.
 func (n *node) remove(member *node, query string) {
 	n.c.t.Helper()
-	await(n.c.t, "the removal of "+member.id, func() error {
-		a, err := n.do(http.MethodDelete, "/cluster/"+member.id+query, "")
+	await(n.c.t, "the removal of "+member.ID, func() error {
+		a, err := n.do(http.MethodDelete, "/cluster/"+member.ID+query, "")
 		if err != nil {
 			return err
 		}
@@ -276,7 +278,7 @@ func (c *cluster) commandWith(env []string, args ...string) *process {
 	c.t.Helper()
 	var endpoints []string
 	for _, n := range c.nodes {
-		endpoints = append(endpoints, n.haddr)
+		endpoints = append(endpoints, n.HTTP)
 	}
 	return launch(c.t, c.dir, append(env, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+strings.Join(endpoints, ",")), args...)
 }
@@ -298,7 +300,7 @@ func (c *cluster) keyval(args ...string) string {
 func (c *cluster) oldCommand(program string, args ...string) string {
 	c.t.Helper()
 	cmd := exec.CommandContext(c.t.Context(), program, args...)
-	cmd.Env = []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr}
+	cmd.Env = []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].HTTP}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		c.t.Fatalf("the earlier release's keyval %s: %v: %s", strings.Join(args, " "), err, out)
@@ -310,7 +312,7 @@ func (c *cluster) client() *client.Client {
 	c.t.Helper()
 	var endpoints []string
 	for _, n := range c.nodes {
-		endpoints = append(endpoints, n.haddr)
+		endpoints = append(endpoints, n.HTTP)
 	}
 	kv, err := client.New(endpoints, client.Options{Timeout: patience})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 
 func dialEtcdWithTLS(t *testing.T, n *node, conf *tls.Config) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient(n.haddr, grpc.WithTransportCredentials(credentials.NewTLS(conf)))
+	conn, err := grpc.NewClient(n.HTTP, grpc.WithTransportCredentials(credentials.NewTLS(conf)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestClientCAIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.haddr+"/watch?prefix=k", http.NoBody)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/watch?prefix=k", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
 	}

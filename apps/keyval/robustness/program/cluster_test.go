@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -28,7 +29,7 @@ var fast = func() []string {
 	return harness.Timeouts(300 * time.Millisecond)
 }()
 
-// A cluster is the nodes of one test, which are killed when it ends.
+// A cluster has what the nodes of one test share. They are killed when it ends.
 type cluster struct {
 	t         *testing.T // a subtest may replace it for a time
 	owner     *testing.T // whose end frees the processes and addresses
@@ -42,18 +43,16 @@ type cluster struct {
 	http      *http.Client
 }
 
-// A node is a command line and the process most recently started from it.
+// A node is a [fleet.Node] whose command line a test can change between starts.
 type node struct {
-	c            *cluster
-	id           string
-	dir          string
-	haddr, raddr string
-	program      string   // empty for the binary under test
-	flags        []string // flags for this node only, without -join
-	env          []string // more environment variables
-	unnamed      bool     // start without -id
-	*process
-	earlier []*process
+	*fleet.Node
+	c        *cluster
+	program  string   // empty for the binary under test
+	flags    []string // flags for this node only, without -join
+	env      []string // more environment variables
+	unnamed  bool     // start without -id
+	*process          // the Node's process, with its output
+	earlier  []*process
 }
 
 // newCluster returns a cluster without nodes.
@@ -99,12 +98,33 @@ func (c *cluster) node(flags ...string) *node {
 	if err := os.Mkdir(home, 0o700); err != nil {
 		c.t.Fatal(err)
 	}
-	n := &node{
-		c: c, id: id, dir: filepath.Join(home, "data"),
-		haddr: freeAddr(c.owner), raddr: freeAddr(c.owner), flags: flags,
-	}
+	member := harness.NewNode(c.owner, home, id)
+	member.Dir = filepath.Join(home, "data")
+	n := c.outsider(member, flags...)
 	c.nodes = append(c.nodes, n)
 	return n
+}
+
+// outsider returns a node that shares the cluster's flags and HTTP client, but is not among its nodes.
+func (c *cluster) outsider(n *fleet.Node, flags ...string) *node {
+	n.Access.Transport, n.Access.Timeout = currentTransport{c.http}, patience
+	return &node{Node: n, c: c, flags: flags}
+}
+
+// currentTransport uses a client's transport, which tests replace to add certificates or a token.
+type currentTransport struct{ client *http.Client }
+
+func (c currentTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	return c.client.Transport.RoundTrip(r)
+}
+
+// fleet returns the cluster's nodes.
+func (c *cluster) fleet() *fleet.Cluster {
+	all := new(fleet.Cluster)
+	for _, n := range c.nodes {
+		all.Nodes = append(all.Nodes, n.Node)
+	}
+	return all
 }
 
 // found starts a node that bootstraps a new cluster.
@@ -119,7 +139,7 @@ func (c *cluster) found(flags ...string) *node {
 func (c *cluster) join(via *node, flags ...string) *node {
 	c.t.Helper()
 	n := c.node(flags...)
-	n.start("-join", via.haddr)
+	n.start("-join", via.HTTP)
 	return n
 }
 
@@ -128,22 +148,23 @@ func (n *node) args(extra ...string) []string {
 	if n.c.line != nil {
 		return append(n.c.line(n), extra...)
 	}
-	args := []string{"-haddr", n.haddr, "-raddr", n.raddr}
-	if !n.unnamed {
-		args = append(args, "-id", n.id)
-	}
+	var store []string
 	if n.c.store != "" {
-		args = append(args, "-log-store="+n.c.store)
+		store = []string{"-log-store=" + n.c.store}
 	}
-	args = harness.Override(slices.Concat(args, n.c.timeouts, n.c.flags, n.flags, extra))
-	return append(args, n.dir)
+	args := n.Args(slices.Concat(store, n.c.timeouts, n.c.flags, n.flags, extra)...)
+	if n.unnamed {
+		id := slices.Index(args, "-id")
+		args = slices.Delete(args, id, id+2)
+	}
+	return harness.Override(args)
 }
 
 // start runs the node and waits until it serves.
 func (n *node) start(extra ...string) {
 	n.c.t.Helper()
 	if err := n.tryStart(extra...); err != nil {
-		n.c.t.Fatalf("start %s: %v", n.id, err)
+		n.c.t.Fatalf("start %s: %v", n.ID, err)
 	}
 }
 
@@ -164,14 +185,19 @@ func (n *node) tryStart(extra ...string) error {
 
 // launch starts the node without waiting for it to serve.
 func (n *node) launch(extra ...string) error {
-	home := filepath.Dir(n.dir)
+	home := filepath.Dir(n.Dir)
 	cmd := newCommand(cmp.Or(n.program, n.c.program, binary), home, append([]string{"HOME=" + home, "TMPDIR=" + home}, n.env...), n.args(extra...)...)
-	p, err := harness.Launch(n.c.owner, filepath.Join(n.c.logs, n.id+".log"), cmd)
+	p, err := harness.Launch(n.c.owner, filepath.Join(n.c.logs, n.ID+".log"), cmd)
 	if err == nil {
-		n.earlier = n.processes()
-		n.process = &process{p}
+		n.adopt(&process{p})
 	}
 	return err
+}
+
+// adopt makes p the node's process.
+func (n *node) adopt(p *process) {
+	n.earlier = n.processes()
+	n.process, n.Node.Process = p, p.Process.Process
 }
 
 // startAll starts nodes at the same time.
@@ -231,50 +257,27 @@ func others(nodes []*node, not ...*node) []*node {
 // leader waits until all running nodes agree on a leader, and returns it.
 func (c *cluster) leader() *node {
 	c.t.Helper()
-	var leader *node
-	await(c.t, "a leader that all nodes agree on", func() error {
-		leader = nil
-		known := make(map[string]bool)
-		var seen []string
-		err := c.eachRunning(func(n *node) error {
-			s, err := n.status()
-			if err != nil {
-				return err
-			}
-			id := "none"
-			if s.Leader != nil {
-				id = s.Leader.ID
-			}
-			known[id] = true
-			seen = append(seen, fmt.Sprintf("%s is a %s and knows %s", n.id, s.Node.State, id))
-			if s.Node.State == "leader" {
-				leader = n
-			}
-			return nil
-		})
-		switch {
-		case err != nil:
-			return err
-		case len(seen) == 0:
+	var leader int
+	await(c.t, "a leader that all nodes agree on", func() (err error) {
+		if len(c.running()) == 0 {
 			return harness.Final(errors.New("no node is running"))
-		case leader == nil || len(known) != 1 || !known[leader.id]:
-			return errors.New(strings.Join(seen, ", "))
 		}
-		return nil
+		leader, err = c.fleet().FindLeader(c.t.Context())
+		return err
 	})
-	return leader
+	return c.nodes[leader]
 }
 
 // makeLeader transfers the leadership to want, and waits until all nodes know it.
 func (c *cluster) makeLeader(want *node) {
 	c.t.Helper()
-	await(c.t, want.id+" to lead", func() error {
+	await(c.t, want.ID+" to lead", func() error {
 		leader := c.leader()
 		if leader == want {
 			return nil
 		}
-		a, err := want.do(http.MethodPost, "/leader", fmt.Sprintf(`{"id":%q}`, want.id))
-		return cmp.Or(err, fmt.Errorf("%s leads, and the answer to the transfer is %v", leader.id, a))
+		a, err := want.do(http.MethodPost, "/leader", fmt.Sprintf(`{"id":%q}`, want.ID))
+		return cmp.Or(err, fmt.Errorf("%s leads, and the answer to the transfer is %v", leader.ID, a))
 	})
 }
 
@@ -296,7 +299,7 @@ func (c *cluster) members(nodes ...*node) api.Cluster {
 				return err
 			}
 			if err := checkMembers(got, nodes); err != nil {
-				return fmt.Errorf("according to %s: %w", asked.id, err)
+				return fmt.Errorf("according to %s: %w", asked.ID, err)
 			}
 			last = got
 			return nil
@@ -315,7 +318,7 @@ func checkMembers(got api.Cluster, nodes []*node) error {
 		have = append(have, fmt.Sprint(m.ID, " ", role, " ", m.RaftAddr, " ", m.HTTPAddr))
 	}
 	for _, n := range nodes {
-		want = append(want, fmt.Sprint(n.id, " voter ", n.raddr, " ", n.haddr))
+		want = append(want, fmt.Sprint(n.ID, " voter ", n.Raft, " ", n.HTTP))
 	}
 	slices.Sort(have)
 	slices.Sort(want)
@@ -330,7 +333,7 @@ func checkMembers(got api.Cluster, nodes []*node) error {
 
 func (n *node) wipe() {
 	n.c.t.Helper()
-	if err := os.RemoveAll(n.dir); err != nil {
+	if err := os.RemoveAll(n.Dir); err != nil {
 		n.c.t.Fatal(err)
 	}
 }
@@ -356,7 +359,7 @@ func (c *cluster) oneCluster() (id string) {
 			err = n.tryStart()
 		}
 		if err != nil {
-			c.t.Fatalf("%s: %v", n.id, err)
+			c.t.Fatalf("%s: %v", n.ID, err)
 		}
 		n.awaitReady()
 	}

@@ -22,7 +22,7 @@ func (c *cluster) complete(bash, line string) string {
 	c.t.Helper()
 	script := `eval "$("$1" completion bash)"; COMP_LINE="$1 $2"; COMP_POINT=${#COMP_LINE}; _keyval; printf '%s\n' "${COMPREPLY[@]}"`
 	cmd := exec.CommandContext(c.t.Context(), bash, "-c", script, "bash", binary, line)
-	cmd.Env = []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.running()[0].haddr}
+	cmd.Env = []string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.running()[0].HTTP}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		c.t.Errorf("%v: %s", err, out)
@@ -58,8 +58,8 @@ func testCommandLine(t *testing.T, c *cluster) {
 	}
 	status := c.command("status", "-timeout="+patience.String())
 	code, lines := status.Code(t), status.Stdout.Lines()
-	if all := status.Printed(); code != 1 || strings.Count(all, lost.haddr) != 1 || len(lines) != 3 {
-		t.Errorf("status exited with %d, want 1, three lines, and %s named once:\n%s", code, lost.haddr, all)
+	if all := status.Printed(); code != 1 || strings.Count(all, lost.HTTP) != 1 || len(lines) != 3 {
+		t.Errorf("status exited with %d, want 1, three lines, and %s named once:\n%s", code, lost.HTTP, all)
 	}
 
 	if bash, err := exec.LookPath("bash"); err != nil {
@@ -73,7 +73,7 @@ func testCommandLine(t *testing.T, c *cluster) {
 		})
 		for _, flag := range []string{"-remove", "-lead"} {
 			await(t, "bash to complete a member that is dead", func() error {
-				if got := c.complete(bash, "members "+flag+" "+lost.id); got != lost.id+"\n" {
+				if got := c.complete(bash, "members "+flag+" "+lost.ID); got != lost.ID+"\n" {
 					return fmt.Errorf("after %s it completes it as %q", flag, got)
 				}
 				return nil
@@ -93,14 +93,14 @@ func testCommandLine(t *testing.T, c *cluster) {
 		t.Errorf("exported %d bytes, and after the import %d", len(before), len(after))
 	}
 
-	await(t, "the removal of "+lost.id, func() error { // under load the remaining follower may appear dead too
-		p := c.command("members", "-remove", lost.id)
+	await(t, "the removal of "+lost.ID, func() error { // under load the remaining follower may appear dead too
+		p := c.command("members", "-remove", lost.ID)
 		if p.Code(t) != 0 && !strings.Contains(p.Stderr.String(), "no member has the id") {
 			return errors.New(p.Stderr.String())
 		}
 		return nil
 	})
-	if got := c.keyval("members"); strings.Contains(got, lost.id) || strings.Count(got, "\n") != 3 {
+	if got := c.keyval("members"); strings.Contains(got, lost.ID) || strings.Count(got, "\n") != 3 {
 		t.Errorf("the members are still\n%s", got)
 	}
 

@@ -20,7 +20,7 @@ import (
 func TestSecurePromptsAtTerminal(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "bolt", 1)
-	addr := c.nodes[0].haddr
+	addr := c.nodes[0].HTTP
 	term := openTerminal(t, c)
 	do := func(command, answer string, want ...string) {
 		t.Helper()
@@ -147,7 +147,7 @@ func TestRejoinPromptsAtTerminal(t *testing.T) {
 	first.put("user1", "batman")
 	n := c.node()
 	for _, name := range []string{"snap/db", "wal/0000000000000000-0000000000000000.wal"} {
-		name = filepath.Join(n.dir, "member", name)
+		name = filepath.Join(n.Dir, "member", name)
 		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -156,7 +156,7 @@ func TestRejoinPromptsAtTerminal(t *testing.T) {
 	term := openTerminal(t, c)
 	for _, step := range []struct{ answer, want string }{{"no\n", "code=2"}, {"yes\n", "code=0"}} {
 		term.shows("ready> ")
-		term.types(`"$KEYVAL" rejoin -join ` + first.haddr + " " + n.dir + "; echo code=$?\n")
+		term.types(`"$KEYVAL" rejoin -join ` + first.HTTP + " " + n.Dir + "; echo code=$?\n")
 		term.shows("it holds etcd's data")
 		term.shows("(yes/no): ")
 		term.types(step.answer)

@@ -43,7 +43,7 @@ func realEtcd(t *testing.T, size int) *cluster {
 
 func dialEtcd(n *node) *grpc.ClientConn {
 	n.c.t.Helper()
-	conn, err := grpc.NewClient(n.haddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(n.HTTP, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		n.c.t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func dialEtcd(n *node) *grpc.ClientConn {
 func etcdContents(ctx context.Context, n *node) (text string) {
 	n.c.t.Helper()
 	conn := dialEtcd(n)
-	await(n.c.t, "the keys of "+n.id, func() error {
+	await(n.c.t, "the keys of "+n.ID, func() error {
 		if !n.Running() {
 			return harness.Final(n.Ended())
 		}
@@ -144,7 +144,7 @@ func writeAtRandom(ctx context.Context, n *node, requests int) {
 	}
 }
 
-func etcdDatabase(n *node) string { return filepath.Join(n.dir, "member", "snap", "db") }
+func etcdDatabase(n *node) string { return filepath.Join(n.Dir, "member", "snap", "db") }
 
 // killWithOldDatabase runs write, kills etcd, and puts back the database from before, as if etcd had
 // not committed it since. No request may be under way.
@@ -171,7 +171,7 @@ func wantContents(ctx context.Context, want string, nodes ...*node) {
 	for _, n := range nodes {
 		n.c.t.Helper()
 		if got := etcdContents(ctx, n); got != want {
-			n.c.t.Errorf("%s has\n%swant\n%s", n.id, got, want)
+			n.c.t.Errorf("%s has\n%swant\n%s", n.ID, got, want)
 		}
 	}
 }
@@ -202,7 +202,7 @@ func TestStartsOnKilledEtcd(t *testing.T) {
 		return nil
 	})
 	n.term()
-	if r := run(t, "log", "verify", n.dir); r.code != 0 {
+	if r := run(t, "log", "verify", n.Dir); r.code != 0 {
 		t.Errorf("keyval log verify: %+v", r)
 	}
 
@@ -309,14 +309,14 @@ func TestStartsOnEtcdCluster(t *testing.T) {
 	// The first member, which would found a new cluster, misses the last writes.
 	first, rest := c.nodes[0], c.nodes[1:]
 	kill9(first)
-	before := fileSizes(t, first.dir)
+	before := fileSizes(t, first.Dir)
 	replaceEtcd(first)
-	if code := first.Code(t); code != 1 || !strings.Contains(first.Tail(), "etcd still runs") || fileSizes(t, first.dir) != before {
-		t.Fatalf("beside etcd, keyval exited with %d, and left\n%sof\n%s", code, fileSizes(t, first.dir), before)
+	if code := first.Code(t); code != 1 || !strings.Contains(first.Tail(), "etcd still runs") || fileSizes(t, first.Dir) != before {
+		t.Fatalf("beside etcd, keyval exited with %d, and left\n%sof\n%s", code, fileSizes(t, first.Dir), before)
 	}
 	first.flags = []string{"--force-new-cluster"}
 	c.begin(first)
-	if code := first.Code(t); code != 1 || fileSizes(t, first.dir) != before {
+	if code := first.Code(t); code != 1 || fileSizes(t, first.Dir) != before {
 		t.Fatalf("beside etcd, and with --force-new-cluster, keyval exited with %d", code)
 	}
 	etcdContents(ctx, rest[0])
@@ -326,7 +326,7 @@ func TestStartsOnEtcdCluster(t *testing.T) {
 
 	// As with kubeadm, the flags name only the member itself.
 	for _, n := range c.nodes {
-		n.flags = []string{"--initial-cluster=" + n.id + "=http://" + n.raddr}
+		n.flags = []string{"--initial-cluster=" + n.ID + "=http://" + n.Raft}
 	}
 	replaceEtcd(c.nodes...)
 	for range 6 {

@@ -30,11 +30,11 @@ func TestClusterOnCustomTransport(t *testing.T) {
 	c.program = buildExample(t, "custom-transport")
 	for i := range 3 {
 		n := c.node()
-		n.raddr = filepath.Join(sockets, n.id+" of 3")
+		n.Raft = filepath.Join(sockets, n.ID+" of 3")
 		if i == 0 {
 			n.start()
 		} else {
-			n.start("-join", c.nodes[0].haddr)
+			n.start("-join", c.nodes[0].HTTP)
 		}
 	}
 	c.members(c.nodes...)
@@ -65,10 +65,9 @@ func TestTransportThatIgnoresTLSDoesNotStart(t *testing.T) {
 			if code, said := n.Code(t), n.Stderr.String(); code != 2 || !strings.Contains(said, "it must use the Config.TLS") || strings.Contains(said, claimsEncryption) {
 				t.Errorf("got exit code %d, want 2 with advice and no claim of encryption:\n%s", code, said)
 			}
-			if files, _ := os.ReadDir(n.dir); len(files) > 0 {
+			if files, _ := os.ReadDir(n.Dir); len(files) > 0 {
 				t.Errorf("the node has created %v", files)
 			}
-			n.process = nil
 		})
 	}
 }
@@ -84,16 +83,16 @@ func TestClusterThatCannotEncryptIsNotSecured(t *testing.T) {
 		c.makeLeader(leader)
 		a := good.ask(http.MethodPut, "/encryption", `{"goal":"require"}`)
 		if a.status != http.StatusConflict || !strings.Contains(a.body, "ignores-switch cannot switch to TLS") {
-			t.Errorf("with %s leading, got %v, want 409", leader.id, a)
+			t.Errorf("with %s leading, got %v, want 409", leader.ID, a)
 		}
 	}
 	for _, n := range c.nodes {
 		var e api.Encryption
 		if err := n.getJSON("/encryption", &e); err != nil || e.Goal != api.EncryptionOff || e.Change != 0 {
-			t.Errorf("%s reports %+v, %v, want no change", n.id, e, err)
+			t.Errorf("%s reports %+v, %v, want no change", n.ID, e, err)
 		}
 		if _, err := os.Stat(n.security()); !os.IsNotExist(err) || strings.Contains(n.Stderr.String(), claimsEncryption) {
-			t.Errorf("%s has certificates (%v), or claims encryption:\n%s", n.id, err, n.Tail())
+			t.Errorf("%s has certificates (%v), or claims encryption:\n%s", n.ID, err, n.Tail())
 		}
 	}
 }
@@ -122,7 +121,7 @@ func TestClusterOnSharedPortIsSecured(t *testing.T) {
 	c.awaitKey("user1", "batman", c.nodes...)
 	for _, n := range c.nodes {
 		if said := n.Stderr.String(); !strings.Contains(said, claimsEncryption) || strings.Contains(said, claimsEncryption+", but") {
-			t.Errorf("%s does not report full encryption:\n%s", n.id, said)
+			t.Errorf("%s does not report full encryption:\n%s", n.ID, said)
 		}
 	}
 }
@@ -137,7 +136,7 @@ func TestDoctorListsWhatBackendsLack(t *testing.T) {
 		c := newCluster(t, "", strings.Fields(flags)...)
 		c.program = faultyStores(t)
 		n := c.found("-auto-rejoin")
-		got := run(t, "doctor", "-endpoints", n.haddr).stdout
+		got := run(t, "doctor", "-endpoints", n.HTTP).stdout
 		if warns := strings.Contains(n.Stderr.String(), "checks Config.ClusterID"); warns == strings.Contains(flags, "grpc") {
 			t.Errorf("%s: want a warning about cluster ids only for a custom transport, got:\n%s", flags, n.Tail())
 		}

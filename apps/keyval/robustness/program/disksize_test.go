@@ -41,8 +41,8 @@ func TestDiskIsBoundedByTheState(t *testing.T) {
 			case <-stop:
 				return
 			case <-time.After(20 * time.Millisecond):
-				all, _ := files.Size(n.dir) // files that are deleted meanwhile do not count
-				snapshots, _ := files.Size(filepath.Join(n.dir, "snapshots"))
+				all, _ := files.Size(n.Dir) // files that are deleted meanwhile do not count
+				snapshots, _ := files.Size(filepath.Join(n.Dir, "snapshots"))
 				most, mostSnapshots = max(most, all), max(mostSnapshots, snapshots)
 			}
 		}

@@ -47,7 +47,7 @@ func TestDoctor(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 3, fast...)
 	await(t, "a healthy cluster", func() error {
-		found, r, code := diagnosis(t, "-endpoints="+c.nodes[1].haddr, c.nodes[1].dir)
+		found, r, code := diagnosis(t, "-endpoints="+c.nodes[1].HTTP, c.nodes[1].Dir)
 		if code != 0 || len(found)+len(r.Unknown) > 0 || len(r.LogStores) != len(durableStores) {
 			return fmt.Errorf("exit code %d, findings %q, unknown %v, log stores %v", code, found, r.Unknown, r.LogStores)
 		}
@@ -66,14 +66,14 @@ func TestDoctor(t *testing.T) {
 		for range 60 {
 			c.nodes[1].ask(http.MethodGet, "/key/k", "")
 		}
-		if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].haddr); !slices.Contains(found, "throttled node1") {
+		if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].HTTP); !slices.Contains(found, "throttled node1") {
 			return fmt.Errorf("findings %q", found)
 		}
 		return nil
 	})
 	limit(0)
 	kill9(c.nodes[1])
-	if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].haddr); !slices.Contains(found, "no-answer node1") || strings.Contains(fmt.Sprint(found), "unreachable") {
+	if found, _, _ := diagnosis(t, "-endpoints="+c.nodes[0].HTTP); !slices.Contains(found, "no-answer node1") || strings.Contains(fmt.Sprint(found), "unreachable") {
 		t.Errorf("right after the kill, got %q, want no-answer node1 and no network problems", found)
 	}
 	c.nodes[2].Signal(t, syscall.SIGSTOP)
@@ -85,7 +85,7 @@ func TestDoctor(t *testing.T) {
 		}
 		return err
 	})
-	found, _, code := diagnosis(t, "-endpoints="+c.nodes[2].haddr+","+c.nodes[0].haddr)
+	found, _, code := diagnosis(t, "-endpoints="+c.nodes[2].HTTP+","+c.nodes[0].HTTP)
 	want := []string{"no-leader", "no-answer node1", "no-answer node2"}
 	if !slices.Equal(found, want) || code != 1 {
 		t.Errorf("got %q and exit code %d, want %q and 1", found, code, want)
@@ -111,18 +111,18 @@ func TestDoctorChecksTheClusterOfTheDirectory(t *testing.T) {
 	c, other := startCluster(t, "", 2), startCluster(t, "", 1).nodes[0]
 	n, id := c.nodes[1], c.nodes[1].mustStatus().ClusterID
 	await(t, "the node to record its peers", func() error {
-		b, err := os.ReadFile(datadir.PeersFile(n.dir))
-		if err == nil && !strings.Contains(string(b), c.nodes[0].haddr) {
+		b, err := os.ReadFile(datadir.PeersFile(n.Dir))
+		if err == nil && !strings.Contains(string(b), c.nodes[0].HTTP) {
 			err = fmt.Errorf("got %s", b)
 		}
 		return err
 	})
 	kill9(n)
-	if found, r, _ := diagnosis(t, n.dir); r.ClusterID != id || !slices.Contains(found, "no-answer node1") || slices.Contains(found, "unchecked") {
+	if found, r, _ := diagnosis(t, n.Dir); r.ClusterID != id || !slices.Contains(found, "no-answer node1") || slices.Contains(found, "unchecked") {
 		t.Errorf("with one member up: got %q about cluster %s, want no-answer node1 about %s", found, r.ClusterID, id)
 	}
 	kill9(c.nodes[0])
-	for name, args := range map[string][]string{"a dead cluster": {n.dir}, "another cluster": {"-endpoints=" + other.haddr, n.dir}} {
+	for name, args := range map[string][]string{"a dead cluster": {n.Dir}, "another cluster": {"-endpoints=" + other.HTTP, n.Dir}} {
 		if found, r, code := diagnosis(t, args...); code != 1 || !slices.Contains(found, "unchecked") || r.ClusterID != id {
 			t.Errorf("%s: got %q about cluster %s and exit code %d, want unchecked about %s and 1", name, found, r.ClusterID, code, id)
 		}
@@ -153,18 +153,18 @@ func TestDebugArchiveHasNoSecrets(t *testing.T) {
 	o.does(0, "", "role", "add", "watchdog")
 	o.does(0, "", "role", "grant-permission", "-right=metrics", "watchdog")
 	o.does(0, "", "user", "add", "-roles=watchdog", "-password-file", file, user)
-	o.does(0, user, "login", "-user", user, "-password-file", file, n.haddr)
+	o.does(0, user, "login", "-user", user, "-password-file", file, n.HTTP)
 
 	// The metrics permission is sufficient.
 	if got := runIn(t, o.dir, "doctor", "-ignore="+machineFindings); got.code != 0 || strings.Contains(got.stdout, "unknown") || !strings.Contains(got.stdout, "one-voter") {
 		t.Errorf("the doctor says %+v", got)
 	}
 	// The node's certificate is also sufficient, for a user who can read the node's directory.
-	if found, r, code := diagnosis(t, "-endpoints="+n.haddr, n.dir); !slices.Equal(found, []string{"one-voter"}) || len(r.Unknown) > 0 || code != 0 {
+	if found, r, code := diagnosis(t, "-endpoints="+n.HTTP, n.Dir); !slices.Equal(found, []string{"one-voter"}) || len(r.Unknown) > 0 || code != 0 {
 		t.Errorf("with the certificate of a node it finds %q with exit code %d, and does not know %v", found, code, r.Unknown)
 	}
 	archive := filepath.Join(o.dir, "debug.tar.gz")
-	o.does(0, "README.txt", "debug", "-dir", n.dir, "-metrics-addr", profiles, archive)
+	o.does(0, "README.txt", "debug", "-dir", n.Dir, "-metrics-addr", profiles, archive)
 	if info, err := os.Stat(archive); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatalf("the archive is %v, %v", info, err)
 	}

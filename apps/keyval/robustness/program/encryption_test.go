@@ -20,7 +20,7 @@ import (
 // awaitRenewed waits until n has loaded new certificates the given number of times.
 func (n *node) awaitRenewed(times int) {
 	n.c.t.Helper()
-	await(n.c.t, "new certificates at "+n.id, func() error {
+	await(n.c.t, "new certificates at "+n.ID, func() error {
 		if got := strings.Count(n.Stderr.String(), "new certificates are in use"); got != times {
 			return fmt.Errorf("it loaded new certificates %d times, want %d", got, times)
 		}
@@ -42,8 +42,8 @@ func TestCertificatesAreRenewedWithoutDowntime(t *testing.T) {
 		n.give("node.key", key)
 	}
 	c.nodes[0].start()
-	c.nodes[1].start("-join", c.nodes[0].haddr)
-	c.nodes[2].start("-join", c.nodes[0].haddr)
+	c.nodes[1].start("-join", c.nodes[0].HTTP)
+	c.nodes[2].start("-join", c.nodes[0].HTTP)
 	c.members(c.nodes...)
 	w := startWriting("key", c.nodes...)
 
@@ -95,8 +95,8 @@ func TestNoAccidentalFallbackToPlainText(t *testing.T) {
 	n.give("node.key", key)
 	refused := func(want string, flags ...string) {
 		t.Helper()
-		args := slices.Concat(flags, []string{errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr, n.dir})
-		runIn(t, filepath.Dir(n.dir), args...).expect(t, 2, want, "-plain")
+		args := slices.Concat(flags, []string{errorsOnly, "-haddr", n.HTTP, "-raddr", n.Raft, n.Dir})
+		runIn(t, filepath.Dir(n.Dir), args...).expect(t, 2, want, "-plain")
 	}
 	n.start()
 	n.term() // like a directory of an older release, or one that never used TLS
@@ -117,7 +117,7 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := tls.Dial("tcp", n.raddr, &tls.Config{
+	conn, err := tls.Dial("tcp", n.Raft, &tls.Config{
 		InsecureSkipVerify: true, // the test is about the node's check
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &pair, nil
@@ -128,9 +128,9 @@ func (n *node) expectRefusal(t *testing.T, cert, key string) {
 	}
 	t.Cleanup(func() { _ = conn.Close() }) // the node has already closed it
 	if got, err := conn.Read(make([]byte, 1)); err == nil {
-		t.Errorf("%s answered an untrusted peer with %d bytes", n.id, got)
+		t.Errorf("%s answered an untrusted peer with %d bytes", n.ID, got)
 	}
-	await(t, "the refusal in the log of "+n.id, func() error {
+	await(t, "the refusal in the log of "+n.ID, func() error {
 		for _, line := range n.Stderr.Lines() {
 			if strings.Contains(line, "refused a connection") && strings.Contains(line, conn.LocalAddr().String()) && strings.Contains(line, "unknown authority") {
 				return nil
@@ -146,7 +146,7 @@ func TestClusterFormsOverHTTPS(t *testing.T) {
 	s := newSecuredCluster(t)
 	var all []string
 	for range 3 {
-		all = append(all, s.node(t).haddr)
+		all = append(all, s.node(t).HTTP)
 	}
 	for _, n := range s.nodes {
 		n.flags = []string{"-bootstrap-expect=3", "-join=https://" + strings.Join(all, ",https://")}
@@ -164,7 +164,7 @@ func TestHTTP2(t *testing.T) {
 	n.put("user1", "batman")
 	h2 := &http.Client{Transport: &http.Transport{TLSClientConfig: s.tls, ForceAttemptHTTP2: true}, Timeout: patience}
 	defer h2.CloseIdleConnections()
-	watch, err := h2.Get("https://" + n.haddr + "/watch?since=0")
+	watch, err := h2.Get("https://" + n.HTTP + "/watch?since=0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -173,7 +173,7 @@ func TestHTTP2(t *testing.T) {
 	if _, err := io.ReadFull(watch.Body, begin); err != nil || watch.ProtoMajor != 2 {
 		t.Errorf("a watch began with %q over %s: %v", begin, watch.Proto, err)
 	}
-	kv, err := client.New([]string{"https://" + n.haddr}, client.Options{Transport: h2.Transport})
+	kv, err := client.New([]string{"https://" + n.HTTP}, client.Options{Transport: h2.Transport})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestClientFollowsTheLeaderOverHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t)
 	s.start(t, "-forward=reject")
-	kv, err := client.New([]string{"https://" + s.follower().haddr}, client.Options{TLS: s.tls, Timeout: patience})
+	kv, err := client.New([]string{"https://" + s.follower().HTTP}, client.Options{TLS: s.tls, Timeout: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,11 +224,11 @@ func TestSecuredNodeRejectsUntrustedClients(t *testing.T) {
 		status int
 		want   string
 	}{
-		{"https://" + n.haddr + "/healthz", http.StatusOK, `{"live":true}`},
-		{"https://" + n.haddr + "/readyz", http.StatusOK, `{"ready":true,"checks":[]}`},
-		{"https://" + n.haddr + "/key/user1", http.StatusForbidden, `"code":"certificate_required"`},
-		{"https://" + n.haddr + "/status", http.StatusForbidden, `"code":"certificate_required"`},
-		{"http://" + n.haddr + "/healthz", http.StatusBadRequest, `"code":"https_required"`},
+		{"https://" + n.HTTP + "/healthz", http.StatusOK, `{"live":true}`},
+		{"https://" + n.HTTP + "/readyz", http.StatusOK, `{"ready":true,"checks":[]}`},
+		{"https://" + n.HTTP + "/key/user1", http.StatusForbidden, `"code":"certificate_required"`},
+		{"https://" + n.HTTP + "/status", http.StatusForbidden, `"code":"certificate_required"`},
+		{"http://" + n.HTTP + "/healthz", http.StatusBadRequest, `"code":"https_required"`},
 	} {
 		resp, err := stranger.Get(c.url)
 		if err != nil {
@@ -241,9 +241,9 @@ func TestSecuredNodeRejectsUntrustedClients(t *testing.T) {
 			t.Errorf("%s: got %s, %s, %v, want %d and %s", c.url, resp.Status, body, err, c.status, c.want)
 		}
 	}
-	run(t, "get", "-endpoints", n.haddr, "user1").expect(t, 2, "put https:// before its address")
-	run(t, "put", "-endpoints", n.haddr, "user1", "robin").expect(t, 2, "put https:// before its address")
-	run(t, "get", "-endpoints", n.haddr, "-ca", s.files.CA, "user1").expect(t, 2, "-cert and -key")
+	run(t, "get", "-endpoints", n.HTTP, "user1").expect(t, 2, "put https:// before its address")
+	run(t, "put", "-endpoints", n.HTTP, "user1", "robin").expect(t, 2, "put https:// before its address")
+	run(t, "get", "-endpoints", n.HTTP, "-ca", s.files.CA, "user1").expect(t, 2, "-cert and -key")
 
 	// A client's certificate is not accepted on the Raft port.
 	cert, key := readFile(t, s.files.Cert), readFile(t, s.files.Key)
@@ -257,10 +257,10 @@ func TestPlainNodeCannotJoinSecuredCluster(t *testing.T) {
 	n := s.node(t)
 	n.start()
 	plain := newCluster(t, "").node()
-	if err := plain.launch(errorsOnly, "-join", n.haddr); err != nil {
+	if err := plain.launch(errorsOnly, "-join", n.HTTP); err != nil {
 		t.Fatal(err)
 	}
-	plain.expectRefused(t, n.haddr, "-http-cert and -http-key")
+	plain.expectRefused(t, n.HTTP, "-http-cert and -http-key")
 }
 
 // A node reports invalid certificates before it touches its directory.
@@ -268,16 +268,16 @@ func TestBadCertificatesForHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSecuredCluster(t)
 	n := s.node(t)
-	home := filepath.Dir(n.dir)
+	home := filepath.Dir(n.Dir)
 	for _, c := range []struct{ flags, want string }{
 		{"-http-cert=node.crt", "-http-cert and -http-key go together"},
 		{"-http-cert=node.crt -http-key=ca.crt", "ca.crt"},
 		{"-http-cert=node.crt -http-key=node.key -http-ca=ca.crt -raft-ca=ca.crt -raft-cert=node.crt -raft-key=node.key", "could pose as a node"},
 	} {
-		got := runIn(t, home, append(strings.Fields(c.flags), errorsOnly, "-haddr", n.haddr, "-raddr", n.raddr, n.dir)...)
+		got := runIn(t, home, append(strings.Fields(c.flags), errorsOnly, "-haddr", n.HTTP, "-raddr", n.Raft, n.Dir)...)
 		got.expect(t, 2, c.want)
 	}
-	if _, err := os.Stat(n.dir); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(n.Dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("there is a data directory: %v", err)
 	}
 }
@@ -289,7 +289,7 @@ func TestHTTPSCertificateIsRenewed(t *testing.T) {
 	n := s.node(t)
 	n.start()
 	served := func() string {
-		conn, err := tls.Dial("tcp", n.haddr, s.tls)
+		conn, err := tls.Dial("tcp", n.HTTP, s.tls)
 		if err != nil {
 			return err.Error()
 		}

@@ -22,9 +22,9 @@ func etcdCluster(t *testing.T, store, scheme string, flags ...string) *cluster {
 	c.line = func(n *node) []string {
 		var all fleet.Cluster
 		for _, m := range c.nodes {
-			all.Nodes = append(all.Nodes, &fleet.Node{ID: m.id, Raft: m.raddr, Etcd: true, HTTPS: scheme == "https"})
+			all.Nodes = append(all.Nodes, &fleet.Node{ID: m.ID, Raft: m.Raft, Etcd: true, HTTPS: scheme == "https"})
 		}
-		own := &fleet.Node{ID: n.id, Dir: n.dir, HTTP: n.haddr, Raft: n.raddr, Etcd: true, HTTPS: scheme == "https"}
+		own := &fleet.Node{ID: n.ID, Dir: n.Dir, HTTP: n.HTTP, Raft: n.Raft, Etcd: true, HTTPS: scheme == "https"}
 		args := slices.Concat(own.Args(harness.EtcdTimeout, "--log-format=console"), all.BootstrapFlags(), flags, n.flags)
 		if n.program == "" {
 			args = append([]string{"-log-store=" + store, "etcd"}, args...)

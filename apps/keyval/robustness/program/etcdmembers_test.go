@@ -38,9 +38,9 @@ func (n *node) callCluster(call, body string) []etcdMember {
 func (n *node) listing(other *node) etcdMember {
 	n.c.t.Helper()
 	all := n.callCluster("list", `{"linearizable":true}`)
-	at := slices.IndexFunc(all, func(m etcdMember) bool { return m.PeerURLs[0] == "http://"+other.raddr })
+	at := slices.IndexFunc(all, func(m etcdMember) bool { return m.PeerURLs[0] == "http://"+other.Raft })
 	if at < 0 {
-		n.c.t.Fatalf("%s is not among %v", other.id, all)
+		n.c.t.Fatalf("%s is not among %v", other.ID, all)
 	}
 	return all[at]
 }
@@ -49,11 +49,11 @@ func (n *node) listing(other *node) etcdMember {
 func (c *cluster) grow(via *node) *node {
 	c.t.Helper()
 	n := c.node("--initial-cluster-state=existing")
-	via.callCluster("add", fmt.Sprintf(`{"peerURLs":["http://%s"],"isLearner":true}`, n.raddr))
+	via.callCluster("add", fmt.Sprintf(`{"peerURLs":["http://%s"],"isLearner":true}`, n.Raft))
 	id := via.listing(n).ID
 	n.start()
-	if got := via.listing(n); got.ID != id || got.Name != n.id || !got.IsLearner {
-		c.t.Fatalf("got %+v, want the learner %s with the id %s", got, n.id, id)
+	if got := via.listing(n); got.ID != id || got.Name != n.ID || !got.IsLearner {
+		c.t.Fatalf("got %+v, want the learner %s with the id %s", got, n.ID, id)
 	}
 	via.callCluster("promote", fmt.Sprintf(`{"ID":%q}`, id))
 	return n
@@ -63,14 +63,14 @@ func (c *cluster) grow(via *node) *node {
 func (c *cluster) foundAlone() *node {
 	c.t.Helper()
 	n := c.node()
-	n.flags = []string{"--initial-cluster=" + n.id + "=http://" + n.raddr}
+	n.flags = []string{"--initial-cluster=" + n.ID + "=http://" + n.Raft}
 	n.start()
 	return n
 }
 
 func (n *node) awaitLogged(text string) {
 	n.c.t.Helper()
-	await(n.c.t, n.id+" to log "+text, func() error {
+	await(n.c.t, n.ID+" to log "+text, func() error {
 		if !strings.Contains(n.Stderr.String(), text) {
 			return fmt.Errorf("it logged:\n%s", n.Tail())
 		}

@@ -115,14 +115,14 @@ func startMixin(t *testing.T) *mixin {
 	m.program = faultyStores(t)
 	first, _, last := m.node(), m.node(), m.node()
 	var err error
-	if m.link, err = slowlink.Listen(last.raddr, slowlink.Config{}); err != nil {
+	if m.link, err = slowlink.Listen(last.Raft, slowlink.Config{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = m.link.Close() })
-	last.flags, last.raddr = []string{"--listen-peer-urls=http://" + last.raddr}, m.link.Addr()
+	last.flags, last.Raft = []string{"--listen-peer-urls=http://" + last.Raft}, m.link.Addr()
 	m.begin(m.nodes...)
 	m.oneCluster()
-	conn, err := grpc.NewClient(first.haddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.NewClient(first.HTTP, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func (m *mixin) scrape() map[string]float64 {
 			if err != nil {
 				m.t.Fatal(err)
 			}
-			all[fmt.Sprintf(`%s{job="etcd",instance=%q,%s}`, s[1], n.id, s[2])] = value
+			all[fmt.Sprintf(`%s{job="etcd",instance=%q,%s}`, s[1], n.ID, s[2])] = value
 		}
 	}
 	return all
@@ -177,7 +177,7 @@ func (m *mixin) observe(f func()) (all []promSeries) {
 	scale := float64(sampleEvery) / float64(time.Since(began))
 	for _, n := range m.nodes {
 		up := map[bool]int{true: 1}[n.Running()]
-		all = append(all, promSeries{fmt.Sprintf(`up{job="etcd",instance=%q}`, n.id), fmt.Sprintf("%d+0x%d", up, samples)})
+		all = append(all, promSeries{fmt.Sprintf(`up{job="etcd",instance=%q}`, n.ID), fmt.Sprintf("%d+0x%d", up, samples)})
 	}
 	for name, value := range after {
 		step := 0.0

@@ -80,7 +80,7 @@ func TestEtcdFlagsWithCertificates(t *testing.T) {
 			c.awaitKey("user1", "batman", c.nodes...)
 
 			stranger := &http.Client{Transport: &http.Transport{TLSClientConfig: unchecked, DisableKeepAlives: true}}
-			resp, err := stranger.Get("https://" + c.nodes[0].haddr + "/key/user1")
+			resp, err := stranger.Get("https://" + c.nodes[0].HTTP + "/key/user1")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -108,7 +108,7 @@ func TestEtcdFlagsInSecuredCluster(t *testing.T) {
 		if err := n.awaitServing(n.c.t); err != nil {
 			t.Fatal(err)
 		}
-		marker, err := os.ReadFile(filepath.Join(n.dir, "member", "keyval", "keyval.json"))
+		marker, err := os.ReadFile(filepath.Join(n.Dir, "member", "keyval", "keyval.json"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,7 +143,7 @@ func TestServesEtcdHealthEndpoints(t *testing.T) {
 		metrics + "/readyz?verbose":           "[+]non_learner ok",
 		metrics + "/livez?verbose":            "[+]serializable_read ok",
 		metrics + "/metrics":                  "keyval_",
-		also + "/status":                      `"id":"` + n.id + `"`,
+		also + "/status":                      `"id":"` + n.ID + `"`,
 	} {
 		resp, err := c.http.Get("http://" + url)
 		if err != nil {
@@ -157,7 +157,7 @@ func TestServesEtcdHealthEndpoints(t *testing.T) {
 	}
 	learnerMetrics := freeAddr(t)
 	learner := c.node("--initial-cluster-state=existing", "--listen-metrics-urls", "http://"+learnerMetrics)
-	n.awaitAnswer(http.MethodPost, "/v3/cluster/member/add", `{"isLearner":true,"peerURLs":["http://`+learner.raddr+`"]}`, http.StatusOK, "")
+	n.awaitAnswer(http.MethodPost, "/v3/cluster/member/add", `{"isLearner":true,"peerURLs":["http://`+learner.Raft+`"]}`, http.StatusOK, "")
 	learner.start()
 	learner.awaitReady()
 	resp, err := c.http.Get("http://" + learnerMetrics + "/readyz")

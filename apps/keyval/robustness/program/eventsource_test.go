@@ -98,7 +98,7 @@ func TestEventSourceSurvivesRestarts(t *testing.T) {
 	defer cancel()
 	events, closed := make(chan sourceEvent), make(chan error, 1)
 	go func() {
-		s := &eventSource{http: &http.Client{Transport: c.http.Transport}, url: "http://" + n.haddr + "/watch?key=a&since=0"}
+		s := &eventSource{http: &http.Client{Transport: c.http.Transport}, url: "http://" + n.HTTP + "/watch?key=a&since=0"}
 		closed <- s.run(ctx, events)
 	}()
 	await := func(kind, text string) {

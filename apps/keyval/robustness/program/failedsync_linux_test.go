@@ -43,25 +43,25 @@ func TestStartSyncsExistingDirectories(t *testing.T) {
 		trace := n.startTraced()
 		kill9(n)
 		// The first write to the log may already depend on the directories.
-		before, _, _ := strings.Cut(trace(), filepath.Join(n.dir, "log"))
+		before, _, _ := strings.Cut(trace(), filepath.Join(n.Dir, "log"))
 		for _, dir := range dirs {
 			if !strings.Contains(before, dir+">") {
 				t.Errorf("%s did not sync %s before it opened the log", when, dir)
 			}
 		}
 	}
-	if err := os.Mkdir(n.dir, 0o700); err != nil {
+	if err := os.Mkdir(n.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	check("the first start", filepath.Dir(n.dir), n.c.dir)
-	check("a restart", n.dir, n.security(), filepath.Join(n.dir, "snapshots"))
+	check("the first start", filepath.Dir(n.Dir), n.c.dir)
+	check("a restart", n.Dir, n.security(), filepath.Join(n.Dir, "snapshots"))
 }
 
 func TestPurgeSyncsDirectories(t *testing.T) {
 	t.Parallel()
 	n := startCluster(t, "wal", 1).nodes[0]
 	kill9(n)
-	succeeds(t, "migrate", "-to", "bolt", n.dir)
+	succeeds(t, "migrate", "-to", "bolt", n.Dir)
 	n.c.store = "bolt"
 	trace := n.startTraced()
 	n.awaitReady()
@@ -70,13 +70,13 @@ func TestPurgeSyncsDirectories(t *testing.T) {
 		n.put("password", "secret")
 		n.put("password", "changed")
 		from := len(trace())
-		if r := run(t, "purge", "-yes", "-endpoints", n.haddr, "password"); r.code != 0 {
+		if r := run(t, "purge", "-yes", "-endpoints", n.HTTP, "password"); r.code != 0 {
 			t.Fatal(r.stderr)
 		}
 		n.awaitPurged(0)
 		for _, p := range patterns {
-			if !regexp.MustCompile(regexp.QuoteMeta(n.dir) + p + ">").MatchString(trace()[from:]) {
-				t.Errorf("the purge did not sync %s%s", n.dir, p)
+			if !regexp.MustCompile(regexp.QuoteMeta(n.Dir) + p + ">").MatchString(trace()[from:]) {
+				t.Errorf("the purge did not sync %s%s", n.Dir, p)
 			}
 		}
 	}
@@ -96,17 +96,17 @@ func TestSecureSyncsDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	from := len(trace())
-	if r := runIn(t, n.c.dir, "secure", "-endpoints", n.haddr); r.code != 0 {
+	if r := runIn(t, n.c.dir, "secure", "-endpoints", n.HTTP); r.code != 0 {
 		t.Fatal(r.stderr)
 	}
-	if got := trace()[from:]; !strings.Contains(got, n.dir+">") {
-		t.Errorf("the node did not sync %s:\n%s", n.dir, got)
+	if got := trace()[from:]; !strings.Contains(got, n.Dir+">") {
+		t.Errorf("the node did not sync %s:\n%s", n.Dir, got)
 	}
 
 	if r := runIn(t, n.c.dir, "secure", "-off"); r.code != 0 {
 		t.Fatal(r.stderr)
 	}
-	if got := trace(); strings.LastIndex(got, n.dir+">") < strings.LastIndex(got, n.security()) {
+	if got := trace(); strings.LastIndex(got, n.Dir+">") < strings.LastIndex(got, n.security()) {
 		t.Errorf("the node did not sync the removal of %s", n.security())
 	}
 }

@@ -18,7 +18,7 @@ func TestFirstStartSurvivesKillAtEachWrite(t *testing.T) {
 		"expected founder": func(t *testing.T, write int) bool {
 			c := newCluster(t, "", append([]string{"-bootstrap-expect=2"}, fast...)...)
 			founder, other := c.node(), c.node()
-			founder.flags, other.flags = []string{"-join", other.haddr}, []string{"-join", founder.haddr}
+			founder.flags, other.flags = []string{"-join", other.HTTP}, []string{"-join", founder.HTTP}
 			c.begin(other)
 			killed := founder.killAndRestart(write)
 			c.oneCluster()
@@ -26,7 +26,7 @@ func TestFirstStartSurvivesKillAtEachWrite(t *testing.T) {
 		},
 		"joiner": func(t *testing.T, write int) bool {
 			c := newCluster(t, "", fast...)
-			return killedAndRestarted(c, write, "-join", c.found().haddr)
+			return killedAndRestarted(c, write, "-join", c.found().HTTP)
 		},
 		"secured founder": func(t *testing.T, write int) bool {
 			o := newOwnCluster(t, fast...)
@@ -68,7 +68,7 @@ func (n *node) killAndRestart(write int) (killed bool) {
 	n.program = faultyStores(t)
 	err := n.tryStart(fmt.Sprint("-log-store=dying:", write))
 	if killed = err != nil; killed && n.Code(t) != 137 {
-		t.Fatalf("%s did not end at write %d: %v", n.id, write, err)
+		t.Fatalf("%s did not end at write %d: %v", n.ID, write, err)
 	}
 	kill9(n)
 	n.start("-log-store=dying:0")

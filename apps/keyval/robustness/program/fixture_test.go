@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
@@ -125,8 +126,8 @@ func (f *fixture) addNodes() {
 	}
 	t.Cleanup(func() { _ = lock.Close() }) // after the nodes have exited
 	for i, m := range f.Members {
-		n := &node{c: f.cluster, id: fmt.Sprint("node", i), haddr: addr(2*i + 1), raddr: addr(2*i + 2)}
-		n.dir = filepath.Join(f.dir, n.id, "data")
+		n := f.outsider(&fleet.Node{ID: fmt.Sprint("node", i), HTTP: addr(2*i + 1), Raft: addr(2*i + 2)})
+		n.Dir = filepath.Join(f.dir, n.ID, "data")
 		if f.Kind != "etcd" {
 			n.flags = []string{"-log-store=" + m.Store}
 		}
@@ -171,7 +172,7 @@ func extract(file, dir string) error {
 func (f *fixture) check() {
 	f.checkDirectories()
 	if f.Archive {
-		f.run(f.dir, nil, "archive", "verify", "-all", "-endpoints", f.nodes[0].haddr, fixtureArchive)
+		f.run(f.dir, nil, "archive", "verify", "-all", "-endpoints", f.nodes[0].HTTP, fixtureArchive)
 		f.checkRestore("-archive", fixtureArchive)
 	}
 	if f.Backup {
@@ -201,16 +202,16 @@ func (f *fixture) launch(dir string, env []string, args ...string) *process {
 func (f *fixture) checkDirectories() {
 	t := f.t
 	for i, n := range f.nodes {
-		file := filepath.Join(f.dir, n.id+".backup")
-		f.run(f.dir, nil, "log", "verify", n.dir)
-		f.run(f.dir, nil, "log", "backup", "-file", file, n.dir)
+		file := filepath.Join(f.dir, n.ID+".backup")
+		f.run(f.dir, nil, "log", "verify", n.Dir)
+		f.run(f.dir, nil, "log", "backup", "-file", file, n.Dir)
 		state, err := fsm.Restore(strings.NewReader(readFile(t, file)))
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := state.Summary()
 		if got, want := (fixtureState{s.Revision, s.Keys, fmt.Sprintf("%016x", s.Checksum)}), f.Members[i].State; got != want {
-			t.Errorf("the directory of %s holds %+v, want %+v", n.id, got, want)
+			t.Errorf("the directory of %s holds %+v, want %+v", n.ID, got, want)
 		}
 	}
 }
@@ -219,7 +220,7 @@ func (f *fixture) checkDirectories() {
 func (f *fixture) checkRestore(from ...string) {
 	n := newCluster(f.t, "", fast...).found("-inmem")
 	n.awaitReady()
-	f.run(f.dir, nil, append([]string{"restore", "-access", "-exact", "-endpoints", n.haddr, "-timeout", patience.String()}, from...)...)
+	f.run(f.dir, nil, append([]string{"restore", "-access", "-exact", "-endpoints", n.HTTP, "-timeout", patience.String()}, from...)...)
 	f.checkAnswers(n, "revision", "begin", "complete", "changes")
 	f.checkLogins(n)
 	kill9(n)
@@ -266,7 +267,7 @@ func (f *fixture) checkAnswers(n *node, except ...string) {
 			if err := n.getJSON(path, &got); err != nil {
 				return err
 			}
-			return covers(n.id+" "+path, got, want, append(except, "remaining", "used"))
+			return covers(n.ID+" "+path, got, want, append(except, "remaining", "used"))
 		})
 	}
 }
@@ -315,11 +316,11 @@ func (f *fixture) checkLogins(n *node) {
 func (f *fixture) archive(do func()) {
 	f.t.Helper()
 	n := f.nodes[0]
-	archiver := f.launch(f.dir, nil, "archive", "run", "-endpoints", n.haddr, "-interval=100ms", "-keep=3650d", fixtureArchive)
+	archiver := f.launch(f.dir, nil, "archive", "run", "-endpoints", n.HTTP, "-interval=100ms", "-keep=3650d", fixtureArchive)
 	awaitArchived := func() {
 		at := fmt.Sprint("r", f.leader().mustStatus().Revision)
 		await(f.t, "the archive to have "+at, func() error {
-			if got := f.launch(f.dir, nil, "restore", "-endpoints", n.haddr, "-dry-run", "-archive", fixtureArchive, "-at", at).result(f.t); got.code != 0 {
+			if got := f.launch(f.dir, nil, "restore", "-endpoints", n.HTTP, "-dry-run", "-archive", fixtureArchive, "-at", at).result(f.t); got.code != 0 {
 				return errors.New(got.stderr + archiver.Tail())
 			}
 			return nil
@@ -333,7 +334,7 @@ func (f *fixture) archive(do func()) {
 
 func (f *fixture) checkArchiveContinues() {
 	f.archive(func() { f.nodes[0].put("archived", "yes") })
-	f.run(f.dir, nil, "archive", "verify", "-all", "-endpoints", f.nodes[0].haddr, fixtureArchive)
+	f.run(f.dir, nil, "archive", "verify", "-all", "-endpoints", f.nodes[0].HTTP, fixtureArchive)
 }
 
 // awaitFormat waits until all nodes write the given format.
@@ -343,7 +344,7 @@ func (c *cluster) awaitFormat(want uint32) {
 		await(c.t, fmt.Sprint("format ", want), func() error {
 			s, err := n.status()
 			if err == nil && s.MinVersion != want {
-				err = fmt.Errorf("%s has format %d", n.id, s.MinVersion)
+				err = fmt.Errorf("%s has format %d", n.ID, s.MinVersion)
 			}
 			return err
 		})

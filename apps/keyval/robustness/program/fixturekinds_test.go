@@ -19,10 +19,10 @@ func TestReleasedSecuredData(t *testing.T) {
 	forFixtures(t, "secured", func(f *fixture) {
 		f.check()
 		f.admit(f.nodes[0], 0)
-		f.node().start("-join", f.nodes[0].haddr, "-join-token-file", f.join)
+		f.node().start("-join", f.nodes[0].HTTP, "-join-token-file", f.join)
 		f.members(f.nodes...)
 		await(f.t, "a command to trust the CA", func() error {
-			if got := f.launch(f.dir, []string{"KEYVAL_TOKEN=" + f.root.String()}, "get", "-endpoints", f.nodes[0].haddr, "upgraded").result(f.t); got.code != 0 {
+			if got := f.launch(f.dir, []string{"KEYVAL_TOKEN=" + f.root.String()}, "get", "-endpoints", f.nodes[0].HTTP, "upgraded").result(f.t); got.code != 0 {
 				return errors.New(got.stderr)
 			}
 			return nil

@@ -102,7 +102,7 @@ func (f *fixture) write() {
 	if f.Kind == "migrated" {
 		for i, n := range f.nodes {
 			f.Members[i].Store = next[f.Members[i].Store]
-			f.run(filepath.Dir(n.dir), nil, "log", "migrate", "-to", f.Members[i].Store, "./data")
+			f.run(filepath.Dir(n.Dir), nil, "log", "migrate", "-to", f.Members[i].Store, "./data")
 		}
 	}
 }
@@ -111,15 +111,15 @@ func (f *fixture) write() {
 func (f *fixture) bootstrap() {
 	absolute := f.line
 	f.line = func(n *node) []string {
-		args := slices.Concat([]string{"-id", n.id, "-haddr", n.haddr, "-raddr", n.raddr}, fast, n.flags, []string{n.dir})
+		args := n.Args(slices.Concat(fast, n.flags)...)
 		if absolute != nil {
 			args = absolute(n)
 		}
-		args[slices.Index(args, n.dir)] = "./data"
+		args[slices.Index(args, n.Dir)] = "./data"
 		return args
 	}
 	for i, n := range f.nodes {
-		if err := os.Mkdir(filepath.Dir(n.dir), 0o700); err != nil {
+		if err := os.Mkdir(filepath.Dir(n.Dir), 0o700); err != nil {
 			f.t.Fatal(err)
 		}
 		if i > 0 || f.Kind != "plain" {
@@ -131,15 +131,15 @@ func (f *fixture) bootstrap() {
 			n.start()
 			f.login(n)
 			f.admit(n, 0)
-			f.run(f.dir, nil, "login", "-token-file", filepath.Join(n.security(), "root.token"), "https://"+n.haddr)
+			f.run(f.dir, nil, "login", "-token-file", filepath.Join(n.security(), "root.token"), "https://"+n.HTTP)
 		case i == 0:
 			n.start()
 		case f.Kind == "secured":
-			n.flags = append(n.flags, "-join", f.nodes[0].haddr, "-join-token-file", "../join.token")
+			n.flags = append(n.flags, "-join", f.nodes[0].HTTP, "-join-token-file", "../join.token")
 			n.start()
 			n.awaitAuthorityKey()
 		default:
-			n.flags = append(n.flags, "-join", f.nodes[0].haddr)
+			n.flags = append(n.flags, "-join", f.nodes[0].HTTP)
 			n.start()
 		}
 		n.awaitReady()
@@ -153,9 +153,9 @@ func (f *fixture) bootstrap() {
 func (f *fixture) awaitSnapshotOfAll(n *node) {
 	want := f.leader().mustStatus().AppliedIndex
 	f.fill("filler")
-	await(f.t, "a snapshot of "+n.id, func() error {
-		own, _ := filepath.Glob(filepath.Join(n.dir, "snapshots", "*[0-9]")) // the patterns are valid
-		etcds, _ := filepath.Glob(filepath.Join(n.dir, "member", "keyval", "snapshots", "*[0-9]"))
+	await(f.t, "a snapshot of "+n.ID, func() error {
+		own, _ := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*[0-9]")) // the patterns are valid
+		etcds, _ := filepath.Glob(filepath.Join(n.Dir, "member", "keyval", "snapshots", "*[0-9]"))
 		for _, dir := range append(own, etcds...) {
 			var term, index uint64
 			if _, err := fmt.Sscanf(filepath.Base(dir), "%d-%d-", &term, &index); err == nil && index >= want {
@@ -189,7 +189,7 @@ func (f *fixture) ask(args ...string) {
 	f.t.Helper()
 	var env []string
 	if f.Kind != "secured" { // a login has its address
-		env = []string{"KEYVAL_ENDPOINTS=" + f.nodes[0].haddr}
+		env = []string{"KEYVAL_ENDPOINTS=" + f.nodes[0].HTTP}
 	}
 	f.run(f.dir, env, args...)
 }

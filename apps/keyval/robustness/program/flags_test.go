@@ -16,19 +16,19 @@ func TestWildcardAddresses(t *testing.T) {
 	for i := range 3 {
 		n := c.node()
 		var everyHTTP, everyRaft string
-		n.haddr, everyHTTP = freeEverywhere(t)
-		n.raddr, everyRaft = freeEverywhere(t)
-		n.flags = []string{"-haddr=" + everyHTTP, "-haddr-adv=" + n.haddr, "-raddr=" + everyRaft, "-raddr-adv=" + n.raddr}
+		n.HTTP, everyHTTP = freeEverywhere(t)
+		n.Raft, everyRaft = freeEverywhere(t)
+		n.flags = []string{"-haddr=" + everyHTTP, "-haddr-adv=" + n.HTTP, "-raddr=" + everyRaft, "-raddr-adv=" + n.Raft}
 		if i == 0 {
 			n.start()
 		} else {
-			n.start("-join", c.nodes[0].haddr)
+			n.start("-join", c.nodes[0].HTTP)
 		}
 	}
 	c.members(c.nodes...)
 	for _, n := range c.nodes {
-		n.put("via-"+n.id, "written")
-		c.awaitKey("via-"+n.id, "written", c.nodes...)
+		n.put("via-"+n.ID, "written")
+		c.awaitKey("via-"+n.ID, "written", c.nodes...)
 	}
 	moves := c.follower()
 	kill9(moves)
@@ -42,21 +42,21 @@ func TestDefaultID(t *testing.T) {
 		c := newCluster(t, store, fast...)
 		for range 2 {
 			n := c.node()
-			n.unnamed, n.id = true, n.raddr
+			n.unnamed, n.ID = true, n.Raft
 		}
 		c.nodes[0].start()
-		c.nodes[1].start("-join", c.nodes[0].haddr)
+		c.nodes[1].start("-join", c.nodes[0].HTTP)
 		c.members(c.nodes...)
 		for _, n := range c.nodes {
-			if got := n.mustStatus().Node.ID; got != n.raddr {
-				t.Errorf("the node at %s is called %s", n.raddr, got)
+			if got := n.mustStatus().Node.ID; got != n.Raft {
+				t.Errorf("the node at %s is called %s", n.Raft, got)
 			}
 		}
 
 		// The ID stays the same when the address changes, and can be used in a URL's path.
 		moves := c.nodes[1]
 		kill9(moves)
-		moves.raddr = freeAddr(t)
+		moves.Raft = freeAddr(t)
 		moves.start()
 		c.members(c.nodes...)
 		c.nodes[0].remove(moves, "?force=true")
@@ -90,18 +90,18 @@ func TestJSONLog(t *testing.T) {
 	n.put("user1", "batman")
 	for _, n := range slices.Backward(c.nodes) {
 		if code := n.term(); code != 0 {
-			t.Errorf("%s ended with %d", n.id, code)
+			t.Errorf("%s ended with %d", n.ID, code)
 		}
 		seen := make(map[string]bool)
 		for _, line := range n.Stderr.Lines() {
 			var event struct{ Time, Level, Msg, From string }
 			if err := json.Unmarshal([]byte(line), &event); err != nil || event.Time == "" || event.Level == "" || event.Msg == "" {
-				t.Errorf("%s: %v in the line %s", n.id, err, line)
+				t.Errorf("%s: %v in the line %s", n.ID, err, line)
 			}
 			seen[event.Msg], seen["from "+event.From] = true, true
 		}
 		if !seen["using the data directory"] || !seen["stopping"] || !seen["from raft"] {
-			t.Errorf("%s did not log what was expected: %v", n.id, seen)
+			t.Errorf("%s did not log what was expected: %v", n.ID, seen)
 		}
 	}
 }

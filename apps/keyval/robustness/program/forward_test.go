@@ -20,10 +20,10 @@ func TestFollowersObeyForwardFlag(t *testing.T) {
 	for _, leader := range []*node{proxy, reject} {
 		for _, n := range others(c.nodes, leader) {
 			for _, call := range []struct{ method, path, body string }{
-				{http.MethodPost, "/key", object("via", n.id)},
+				{http.MethodPost, "/key", object("via", n.ID)},
 				{http.MethodDelete, "/key/via", ""},
 			} {
-				await(t, fmt.Sprintf("%s at %s while %s leads", call.method, n.id, leader.id), func() error {
+				await(t, fmt.Sprintf("%s at %s while %s leads", call.method, n.ID, leader.ID), func() error {
 					c.makeLeader(leader) // again, in case another node was elected meanwhile
 					a := n.ask(call.method, call.path, call.body)
 					switch n {
@@ -32,7 +32,7 @@ func TestFollowersObeyForwardFlag(t *testing.T) {
 					case reject:
 						return a.names(leader, http.StatusMisdirectedRequest)
 					}
-					if want, got := "http://"+leader.haddr+call.path, a.header.Get("Location"); got != want {
+					if want, got := "http://"+leader.HTTP+call.path, a.header.Get("Location"); got != want {
 						return fmt.Errorf("location is %q, want %q: %v", got, want, a)
 					}
 					return a.names(leader, http.StatusTemporaryRedirect)
@@ -48,8 +48,8 @@ func (a answer) names(leader *node, status int) error {
 	if err := a.is(status, "not_leader"); err != nil {
 		return err
 	}
-	if l := a.problem().Leader; l == nil || l.ID != leader.id || l.HTTPAddr != leader.haddr {
-		return fmt.Errorf("it does not name %s as the leader: %v", leader.id, a)
+	if l := a.problem().Leader; l == nil || l.ID != leader.ID || l.HTTPAddr != leader.HTTP {
+		return fmt.Errorf("it does not name %s as the leader: %v", leader.ID, a)
 	}
 	return nil
 }
@@ -64,7 +64,7 @@ func TestJoinThroughFollower(t *testing.T) {
 
 		// The addresses are tried in turn.
 		last := c.node()
-		last.start("-join", freeAddr(t)+","+c.follower().haddr)
+		last.start("-join", freeAddr(t)+","+c.follower().HTTP)
 		c.members(c.nodes...)
 		c.awaitKey("user1", "batman", last)
 	})
@@ -90,7 +90,7 @@ func TestClusterMixesLogStores(t *testing.T) {
 		kill9(lost)
 		w.awaitMore(t, 20)
 		// A node that persists nothing restarts as a new node, and must join again.
-		lost.start("-join", c.leader().haddr)
+		lost.start("-join", c.leader().HTTP)
 		lost.awaitReady()
 	}
 	c.awaitKeys(w.stop(), c.nodes...)

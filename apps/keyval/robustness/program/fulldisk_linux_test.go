@@ -36,10 +36,10 @@ func onSmallDisk(t *testing.T, n *node, size, fill int) {
 		how = append(how, "--user", "--map-root-user")
 	}
 	harness.NeedCommand(t, "a mount namespace", append(how, "true")...)
-	script := filepath.Join(filepath.Dir(n.dir), "supervise")
+	script := filepath.Join(filepath.Dir(n.Dir), "supervise")
 	text := strings.NewReplacer("SIZE", fmt.Sprint(size), "FILL", fmt.Sprint(fill)).Replace(smallDisk)
 	write(t, script, fmt.Sprintf(text, binary))
-	n.program = filepath.Join(filepath.Dir(n.dir), "start")
+	n.program = filepath.Join(filepath.Dir(n.Dir), "start")
 	if err := harness.WriteProgram(n.program, fmt.Sprintf("#!/bin/sh\nexec %s sh %s \"$@\"\n", strings.Join(how, " "), script)); err != nil {
 		t.Fatal(err)
 	}

@@ -69,7 +69,7 @@ func TestGoClient(t *testing.T) {
 	if m, err := kv.Members(ctx); err != nil || len(m.Members) != 3 {
 		t.Errorf("got members %+v, %v", m, err)
 	}
-	if s, err := kv.Status(ctx, c.nodes[1].haddr); err != nil || s.Node.ID != c.nodes[1].id {
+	if s, err := kv.Status(ctx, c.nodes[1].HTTP); err != nil || s.Node.ID != c.nodes[1].ID {
 		t.Errorf("got status %+v, %v", s, err)
 	}
 }

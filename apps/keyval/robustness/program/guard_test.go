@@ -61,7 +61,7 @@ func (n *node) runToItsEnd(extra ...string) result {
 func TestFlippedBitPreventsStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		n, indexes := stoppedAfter(t, store, "before", "an-unmistakable-value", "after")
-		flipBit(t, filepath.Join(n.dir, "log"), "an-unmistakable-value")
+		flipBit(t, filepath.Join(n.Dir, "log"), "an-unmistakable-value")
 		says := fmt.Sprintf("log entry %d in", indexes[1])
 		if store == "pebble" {
 			// The store treats everything after the damage as a torn write.
@@ -76,7 +76,7 @@ func TestFlippedBitPreventsStart(t *testing.T) {
 func TestTruncatedLogPreventsStart(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		n, indexes := stoppedAfter(t, store, "before", "last")
-		s, err := app.Builtin().LogStores[store](filepath.Join(n.dir, "log"), logstore.Options{})
+		s, err := app.Builtin().LogStores[store](filepath.Join(n.Dir, "log"), logstore.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,8 +104,8 @@ func TestLogGuardCanBeDisabledAndEnabled(t *testing.T) {
 				}
 				n.start(flags...)
 			}
-			if want := fmt.Sprintf(`"guard": %q`, step.marker); !strings.Contains(marker(t, n.dir), want) {
-				t.Errorf("started with %q: got marker %s, want %s in it", step.flag, marker(t, n.dir), want)
+			if want := fmt.Sprintf(`"guard": %q`, step.marker); !strings.Contains(marker(t, n.Dir), want) {
+				t.Errorf("started with %q: got marker %s, want %s in it", step.flag, marker(t, n.Dir), want)
 			}
 			n.awaitReady()
 			n.put(fmt.Sprint(i), step.marker)

@@ -25,7 +25,7 @@ func (o *ownCluster) loginAt(n *node, user *asker) func(line string) result {
 		t.Fatal(err)
 	}
 	keyval := func(line string) result { return runIn(t, home, strings.Fields(line)...) }
-	if got := keyval("login -token-file token https://" + n.haddr); got.code != 0 {
+	if got := keyval("login -token-file token https://" + n.HTTP); got.code != 0 {
 		t.Fatalf("login: %+v", got)
 	}
 	return keyval
@@ -93,7 +93,7 @@ func TestHistoryOfASecuredCluster(t *testing.T) {
 		for _, n := range o.nodes {
 			n.awaitReady()
 			if got := n.mustAsk("GET", target, ""); got != before {
-				t.Errorf("%s, after a crash: %v: got\n%s, want\n%s", n.id, crash, got, before)
+				t.Errorf("%s, after a crash: %v: got\n%s, want\n%s", n.ID, crash, got, before)
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func writeEachWay(t *testing.T, n *node, anna *asker) []string {
 		anna.ask(t, n, mux.Operation{Method: "POST", Target: "/v3/kv/put", Body: []byte(`{"key":"YXBwL2E="}`)}), // app/a
 	} {
 		if status != http.StatusOK {
-			t.Fatalf("write %d at %s: got %d", i, n.id, status)
+			t.Fatalf("write %d at %s: got %d", i, n.ID, status)
 		}
 	}
 	var lease struct{ ID string }

@@ -69,7 +69,7 @@ func (s *securedCluster) start(t *testing.T, flags ...string) {
 	t.Helper()
 	s.node(t, flags...).start()
 	for range 2 {
-		s.node(t, flags...).start("-join", s.nodes[0].haddr)
+		s.node(t, flags...).start("-join", s.nodes[0].HTTP)
 	}
 	s.members(s.nodes...)
 }
@@ -86,13 +86,13 @@ func TestClusterOverHTTPS(t *testing.T) {
 	}
 	s.awaitKey("user1", "batman", s.nodes...)
 
-	flags := []string{"-timeout", patience.String(), "-ca", s.files.CA, "-cert", s.files.Cert, "-key", s.files.Key, "-endpoints", s.nodes[0].haddr + "," + s.nodes[1].haddr}
+	flags := []string{"-timeout", patience.String(), "-ca", s.files.CA, "-cert", s.files.Cert, "-key", s.files.Key, "-endpoints", s.nodes[0].HTTP + "," + s.nodes[1].HTTP}
 	for _, c := range []struct{ command, args, want string }{
 		{"put", "user2 robin", "revision "},
 		{"get", "user2", "robin"},
 		{"status", "-all", "leader"},
 		{"members", "", "follower"},
-		{"members", "-remove " + follower.id, "removed " + follower.id},
+		{"members", "-remove " + follower.ID, "removed " + follower.ID},
 	} {
 		got := run(t, append(append([]string{c.command}, flags...), strings.Fields(c.args)...)...)
 		if got.code != 0 || !strings.Contains(got.stdout, c.want) || strings.Contains(got.stdout, "no answer") {
@@ -104,8 +104,8 @@ func TestClusterOverHTTPS(t *testing.T) {
 
 	// keyval recover must detect the other members, or there would be two clusters.
 	kill9(rest[0])
-	runIn(t, s.dir, "recover", rest[0].dir).expect(t, 2, rest[1].haddr, "it serves HTTPS")
-	runIn(t, s.dir, append(append([]string{"recover"}, flags[2:8]...), rest[0].dir)...).expect(t, 1, "is not lost")
+	runIn(t, s.dir, "recover", rest[0].Dir).expect(t, 2, rest[1].HTTP, "it serves HTTPS")
+	runIn(t, s.dir, append(append([]string{"recover"}, flags[2:8]...), rest[0].Dir)...).expect(t, 1, "is not lost")
 }
 
 // An authority is the directory of a CA, as keyval cert creates it.
@@ -126,7 +126,7 @@ func (a authority) cert(t *testing.T) string { return readFile(t, filepath.Join(
 // issue makes a certificate for n's host and returns it and its key.
 func (a authority) issue(t *testing.T, n *node) (cert, key string) {
 	t.Helper()
-	host, _, _ := strings.Cut(n.raddr, ":")
+	host, _, _ := strings.Cut(n.Raft, ":")
 	maker, err := certs.OpenAuthority(string(a))
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +141,7 @@ func (a authority) issue(t *testing.T, n *node) (cert, key string) {
 // give atomically writes a file into n's working directory.
 func (n *node) give(name, content string) {
 	n.c.t.Helper()
-	path := filepath.Join(filepath.Dir(n.dir), name)
+	path := filepath.Join(filepath.Dir(n.Dir), name)
 	if err := errors.Join(os.WriteFile(path+".new", []byte(content), 0o600), os.Rename(path+".new", path)); err != nil {
 		n.c.t.Fatal(err)
 	}

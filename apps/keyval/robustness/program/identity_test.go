@@ -13,12 +13,12 @@ import (
 // incarnation returns the value by which the cluster identifies the node's data directory.
 func (n *node) incarnation(asked *node) (id string) {
 	n.c.t.Helper()
-	await(n.c.t, "the incarnation of "+n.id, func() error {
+	await(n.c.t, "the incarnation of "+n.ID, func() error {
 		list, err := asked.cluster()
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(list.Members, func(m api.Member) bool { return m.ID == n.id })
+		i := slices.IndexFunc(list.Members, func(m api.Member) bool { return m.ID == n.ID })
 		if i < 0 {
 			return fmt.Errorf("it is not a member: %+v", list)
 		}
@@ -40,7 +40,7 @@ func TestWipedNodeJoinsAsNewIncarnation(t *testing.T) {
 		kill9(wiped)
 		wiped.wipe()
 		rest[0].put("user2", "robin")
-		wiped.start("-join", rest[0].haddr)
+		wiped.start("-join", rest[0].HTTP)
 		c.members(c.nodes...)
 		c.awaitKey("user1", "batman", c.nodes...)
 		c.awaitKey("user2", "robin", c.nodes...)
@@ -51,7 +51,7 @@ func TestWipedNodeJoinsAsNewIncarnation(t *testing.T) {
 		// A node that still has its log keeps its incarnation.
 		was = wiped.incarnation(rest[0])
 		kill9(wiped)
-		wiped.start("-join", rest[0].haddr)
+		wiped.start("-join", rest[0].HTTP)
 		wiped.awaitReady()
 		if is := wiped.incarnation(rest[0]); is != was {
 			t.Errorf("the restarted node has the incarnation %s, and had %s", is, was)
@@ -66,7 +66,7 @@ func TestNodesMoveToNewAddresses(t *testing.T) {
 		for i, moves := range []*node{c.follower(), c.leader()} {
 			was := moves.incarnation(c.nodes[0])
 			kill9(moves)
-			moves.haddr, moves.raddr = freeAddr(t), freeAddr(t)
+			moves.HTTP, moves.Raft = freeAddr(t), freeAddr(t)
 			moves.start() // its log has the others' addresses
 			c.members(c.nodes...)
 			if is := moves.incarnation(c.nodes[0]); is != was {
@@ -78,13 +78,13 @@ func TestNodesMoveToNewAddresses(t *testing.T) {
 		}
 		// The others reach it at the new address: they forward to it when it is the leader.
 		for _, n := range c.nodes {
-			n.put("via-"+n.id, "written")
+			n.put("via-"+n.ID, "written")
 		}
 		kill9(c.nodes...)
 		c.startAll(c.nodes...)
 		c.members(c.nodes...)
 		for _, n := range c.nodes {
-			c.awaitKey("via-"+n.id, "written", c.nodes...)
+			c.awaitKey("via-"+n.ID, "written", c.nodes...)
 		}
 	})
 }

@@ -46,7 +46,7 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 		t.Fatal(err)
 	}
 	leader, survivor := c.leader(), c.follower()
-	endpoints := []string{leader.haddr, survivor.haddr}
+	endpoints := []string{leader.HTTP, survivor.HTTP}
 
 	// The last key is on the second page of a listing.
 	var keys strings.Builder
@@ -74,7 +74,7 @@ func (l language) runThroughFailover(t *testing.T, fault syscall.Signal) {
 		return nil
 	})
 
-	updates := []*script{l.start(c, "update", loseWriteResponses(t, survivor), survivor.haddr)}
+	updates := []*script{l.start(c, "update", loseWriteResponses(t, survivor), survivor.HTTP)}
 	updates[0].awaitOutput(t, `\d`)
 	for range 3 {
 		updates = append(updates, l.start(c, "update", endpoints...))
@@ -148,13 +148,13 @@ func (l language) checkLossIsFinal(c *cluster, n *node) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	l.start(c, "late", n.haddr).finish(c.t, "still lost")
+	l.start(c, "late", n.HTTP).finish(c.t, "still lost")
 }
 
 // loseWriteResponses returns the URL of a proxy for n that forwards writes, but drops their responses.
 func loseWriteResponses(t *testing.T, n *node) string {
 	t.Helper()
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.haddr})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.HTTP})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		response := httptest.NewRecorder()
 		proxy.ServeHTTP(response, r)

@@ -30,7 +30,7 @@ func TestLargestChange(t *testing.T) {
 		kv, key, value := c.client(), strings.Repeat("k", longKey), make([]byte, maxValue)
 		for i, n := range []*node{c.leader(), c.follower()} {
 			_, _ = rand.Read(value) // never fails
-			await(t, "the write at "+n.id, func() error {
+			await(t, "the write at "+n.ID, func() error {
 				a, err := n.do(http.MethodPut, "/key/"+key, string(value))
 				if a.status == http.StatusGatewayTimeout { // on a busy machine this can exceed the request timeout
 					return nil

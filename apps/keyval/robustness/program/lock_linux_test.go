@@ -53,7 +53,7 @@ func TestLockCommand(t *testing.T) {
 
 	// A signal is forwarded to the command, and the next client waits until the command exits.
 	first, _ := c.lock("job", "/bin/sh", "-c", `trap 'echo asked; exit 7' TERM; echo $$; while :; do sleep 0.05; done`)
-	if r := runIn(t, c.dir, "lock", "-endpoints", c.nodes[0].haddr, "-wait=0", "job", "/bin/true"); r.code != 3 || !strings.Contains(r.stderr, ", process ") {
+	if r := runIn(t, c.dir, "lock", "-endpoints", c.nodes[0].HTTP, "-wait=0", "job", "/bin/true"); r.code != 3 || !strings.Contains(r.stderr, ", process ") {
 		t.Errorf("another client held the lock, and is to be named: %+v", r)
 	}
 	next := c.command("lock", "job", "/bin/sh", "-c", "echo $KEYVAL_FENCING_TOKEN")
@@ -165,7 +165,7 @@ func TestLockAsInitProcess(t *testing.T) {
 	const orphan = `orphan=$( (true & echo $!) ); while kill -0 $orphan 2>/dev/null; do sleep 0.05; done; echo $$ collected; exit 7`
 	for _, proc := range []string{"--mount-proc", "--mount"} { // with the latter, /proc shows the processes outside
 		p := startProcess(t, newCommand("/usr/bin/unshare", c.dir,
-			[]string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].haddr},
+			[]string{"HOME=" + c.dir, "KEYVAL_ENDPOINTS=" + c.nodes[0].HTTP},
 			"--pid", "--fork", "--kill-child", proc, binary, "lock", "job", "/bin/sh", "-c", orphan))
 		if code := p.Code(t); code != 7 || !strings.HasSuffix(p.Stdout.String(), " collected\n") {
 			t.Errorf("%s: it ended with %d: %s", proc, code, p.Tail())
@@ -178,7 +178,7 @@ func TestDeletingAllKeysReleasesLocks(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "inmem", 1)
 	holder, pid := c.lock("job", "/bin/sh", "-c", "echo $$; exec sleep 1000")
-	deletion := runIn(t, c.dir, "del", "-endpoints", c.nodes[0].haddr, "-o", "raw", "-all")
+	deletion := runIn(t, c.dir, "del", "-endpoints", c.nodes[0].HTTP, "-o", "raw", "-all")
 	if deletion.code != 0 || deletion.stdout != "1\n" || !strings.Contains(deletion.stderr, `has lost the lock "job"`) {
 		t.Errorf("del: %+v", deletion)
 	}

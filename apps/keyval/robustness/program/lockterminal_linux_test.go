@@ -27,7 +27,7 @@ type terminal struct {
 
 func openTerminal(t *testing.T, c *cluster) *terminal {
 	t.Helper()
-	return openTerminalWith(t, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+c.nodes[0].haddr)
+	return openTerminalWith(t, "HOME="+c.dir, "KEYVAL_ENDPOINTS="+c.nodes[0].HTTP)
 }
 
 func openTerminalWith(t *testing.T, env ...string) *terminal {

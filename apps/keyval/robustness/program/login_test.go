@@ -20,7 +20,7 @@ func (o *ownCluster) logIn(n *node) {
 	if err := os.WriteFile(file, []byte(o.root.String()), 0o600); err != nil {
 		o.t.Fatal(err)
 	}
-	o.does(0, "", "login", "-token-file", file, n.haddr)
+	o.does(0, "", "login", "-token-file", file, n.HTTP)
 }
 
 // does runs a command as the logged-in user, and checks that its output or error contains
@@ -45,21 +45,21 @@ func TestLogin(t *testing.T) {
 	if err := os.WriteFile(password, []byte("Пароль 1\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	o.does(2, "log in with keyval login", "get", "-endpoints=https://"+n.haddr, "k")
-	o.does(2, "-fingerprint "+o.root.Authority, "login", "-user=ann", "-password-file", password, n.haddr)
+	o.does(2, "log in with keyval login", "get", "-endpoints=https://"+n.HTTP, "k")
+	o.does(2, "-fingerprint "+o.root.Authority, "login", "-user=ann", "-password-file", password, n.HTTP)
 	o.logIn(n)
 	o.does(0, "root", "whoami")
 	o.does(0, "", "role", "add", "app")
 	o.does(0, "", "role", "grant-permission", "-prefix", "app", "readwrite", "app/")
 	o.does(0, "", "user", "add", "-roles=app", "-password-file", password, "ann")
-	o.does(0, "as ann", "login", "-user=ann", "-password-file", password, n.haddr)
+	o.does(0, "as ann", "login", "-user=ann", "-password-file", password, n.HTTP)
 	o.does(0, "revision", "put", "app/1", "x")
 	o.does(1, `ann may not write the key "other"`, "put", "other", "x")
-	o.does(0, "app/1", "list", "-endpoints", n.haddr, "app/")
-	host, port, _ := strings.Cut(n.haddr, ":")
+	o.does(0, "app/1", "list", "-endpoints", n.HTTP, "app/")
+	host, port, _ := strings.Cut(n.HTTP, ":")
 	o.does(0, "ann", "whoami", "-endpoints=https://[::ffff:"+host+"]:"+port) // another address of the same node
 
-	c, err := client.New([]string{"https://" + n.haddr}, client.Options{Username: "ann", Password: "Пароль 1", TLS: o.root.TLS(), Timeout: patience})
+	c, err := client.New([]string{"https://" + n.HTTP}, client.Options{Username: "ann", Password: "Пароль 1", TLS: o.root.TLS(), Timeout: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func TestLogin(t *testing.T) {
 
 	// The token is never sent to another server, whatever the name resolves to now.
 	elsewhere := startOwn(t, 1)
-	o.does(2, "log in with keyval login", "get", "-endpoints=https://"+elsewhere.nodes[0].haddr, "app/1")
+	o.does(2, "log in with keyval login", "get", "-endpoints=https://"+elsewhere.nodes[0].HTTP, "app/1")
 
 	kept := filepath.Join(o.dir, "kept.json")
 	file := filepath.Join(o.dir, ".config", "keyval", "login.json")
@@ -93,7 +93,7 @@ func TestLoginsToTwoClusters(t *testing.T) {
 	t.Parallel()
 	o, other := startOwn(t, 1), startOwn(t, 1)
 	other.dir = o.dir // the same user
-	here, there := o.nodes[0].haddr, other.nodes[0].haddr
+	here, there := o.nodes[0].HTTP, other.nodes[0].HTTP
 	check := func(variable string, code int, export string, args ...string) {
 		t.Helper()
 		got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_ENDPOINTS=" + variable}, args...).result(t)
@@ -122,7 +122,7 @@ func TestLoginIsValidAtEveryMember(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 3)
 	o.logIn(o.nodes[0])
-	second, third := o.nodes[1].haddr, o.nodes[2].haddr
+	second, third := o.nodes[1].HTTP, o.nodes[2].HTTP
 	for _, endpoints := range []string{second, second + "," + third, "https://" + second + ",https://" + third} {
 		o.does(0, "revision", "put", "-endpoints", endpoints, "k", "v")
 	}
@@ -135,7 +135,7 @@ func TestLoginOutlivesFirstNode(t *testing.T) {
 	first := o.nodes[0]
 	o.logIn(first)
 	for range 2 {
-		o.node().start("-join", first.haddr, "-join-token-file", o.join)
+		o.node().start("-join", first.HTTP, "-join-token-file", o.join)
 	}
 	o.members(o.nodes...)
 	timeout := "-timeout=" + patience.String()
@@ -147,14 +147,14 @@ func TestLoginOutlivesFirstNode(t *testing.T) {
 		return nil
 	})
 	kill9(first)
-	if got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_ENDPOINTS=" + first.haddr}, "get", timeout, "k").result(t); got.stdout != "v" {
+	if got := launch(t, o.dir, []string{"HOME=" + o.dir, "KEYVAL_ENDPOINTS=" + first.HTTP}, "get", timeout, "k").result(t); got.stdout != "v" {
 		t.Errorf("with only the first node's address: got %+v", got)
 	}
 
 	elsewhere := t.TempDir() // another operator's home
 	for _, args := range [][]string{
-		{"login", "-token-file", filepath.Join(o.dir, "root.token"), o.nodes[1].haddr},
-		{"members", "remove", timeout, first.id},
+		{"login", "-token-file", filepath.Join(o.dir, "root.token"), o.nodes[1].HTTP},
+		{"members", "remove", timeout, first.ID},
 	} {
 		if got := runIn(t, elsewhere, args...); got.code != 0 {
 			t.Fatalf("keyval %s: got %+v", args[0], got)
@@ -175,14 +175,14 @@ func TestLoginIsNotSentToRecreatedCluster(t *testing.T) {
 	n := o.nodes[0]
 	o.logIn(n)
 	kill9(n)
-	if err := os.RemoveAll(n.dir); err != nil {
+	if err := os.RemoveAll(n.Dir); err != nil {
 		t.Fatal(err)
 	}
 	n.start("-secure")
 	o.does(2, "from a different CA than at login", "get", "k")
-	o.does(2, "keyval login https://"+n.haddr, "get", "k")
-	o.does(2, "has changed since the last login", "login", "-user=root", n.haddr)
-	o.does(0, "as root", "login", "-token-file", own.Folder(n.security()).RootToken(), n.haddr)
+	o.does(2, "keyval login https://"+n.HTTP, "get", "k")
+	o.does(2, "has changed since the last login", "login", "-user=root", n.HTTP)
+	o.does(0, "as root", "login", "-token-file", own.Folder(n.security()).RootToken(), n.HTTP)
 	o.does(0, "revision", "put", "k", "v")
 }
 
@@ -201,7 +201,7 @@ func TestLoginAfterRotation(t *testing.T) {
 	n := o.nodes[0]
 	o.logIn(n)
 	await(t, "the rotation", func() error {
-		got := run(t, "cert", "rotate", "-endpoints", n.haddr, n.dir)
+		got := run(t, "cert", "rotate", "-endpoints", n.HTTP, n.Dir)
 		if got.code != 0 {
 			return errors.New(got.stderr)
 		}
@@ -211,16 +211,16 @@ func TestLoginAfterRotation(t *testing.T) {
 		return nil
 	})
 	const reason = "has rotated its CA"
-	o.does(2, reason, "login", "-user=root", n.haddr)
-	o.does(2, reason, "login", "-token-file", filepath.Join(o.dir, "root.token"), n.haddr)
+	o.does(2, reason, "login", "-user=root", n.HTTP)
+	o.does(2, reason, "login", "-token-file", filepath.Join(o.dir, "root.token"), n.HTTP)
 	if got := runIn(t, o.dir, "doctor"); got.code != 1 || !strings.Contains(got.stdout, reason) {
 		t.Errorf("doctor: got %+v, want exit code 1 and %q", got, reason)
 	}
-	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.dir); !strings.Contains(got.stdout, "checked "+n.id) {
-		t.Errorf("doctor with the node's directory: got %+v, want a report on %s", got, n.id)
+	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.Dir); !strings.Contains(got.stdout, "checked "+n.ID) {
+		t.Errorf("doctor with the node's directory: got %+v, want a report on %s", got, n.ID)
 	}
 	kill9(n)
-	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.dir); got.code != 1 || !strings.Contains(got.stdout, "(no-answer)") {
+	if got := runIn(t, o.dir, "doctor", "-timeout="+patience.String(), n.Dir); got.code != 1 || !strings.Contains(got.stdout, "(no-answer)") {
 		t.Errorf("doctor with the directory of a dead node: got %+v, want exit code 1 and no-answer", got)
 	}
 }

@@ -38,7 +38,7 @@ func TestLoginAtATerminal(t *testing.T) {
 	o.does(0, "", "logout")
 
 	term := openTerminal(t, o.cluster)
-	term.types("$KEYVAL login " + n.haddr + "\n")
+	term.types("$KEYVAL login " + n.HTTP + "\n")
 	term.shows(o.root.Authority)
 	term.shows("(yes/no): ")
 	term.types("yes\n")
@@ -50,7 +50,7 @@ func TestLoginAtATerminal(t *testing.T) {
 	term.shows("as ann")
 	term.hides(false)
 
-	term.types("$KEYVAL login -user=ann " + n.haddr + "\n")
+	term.types("$KEYVAL login -user=ann " + n.HTTP + "\n")
 	term.shows("password: ")
 	term.hides(true)
 	term.types("\x03")

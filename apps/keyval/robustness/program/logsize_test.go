@@ -43,7 +43,7 @@ func TestLogIsBoundedByItsSize(t *testing.T) {
 				if i%20 == 19 { // writes may outpace snapshots, so let those catch up
 					n.awaitSnapshot(i - 5)
 				}
-				if used := diskUse(t, filepath.Join(n.dir, "log")); used > 64<<20 {
+				if used := diskUse(t, filepath.Join(n.Dir, "log")); used > 64<<20 {
 					t.Fatalf("after %d writes of 1 MB the log has %d MB", i+1, used>>20)
 				}
 			}
@@ -61,7 +61,7 @@ func TestLogIsBoundedByItsSize(t *testing.T) {
 func (n *node) awaitSnapshot(entries int) {
 	n.c.t.Helper()
 	await(n.c.t, fmt.Sprintf("a snapshot with %d entries", entries), func() error {
-		all, err := os.ReadDir(filepath.Join(n.dir, "snapshots"))
+		all, err := os.ReadDir(filepath.Join(n.Dir, "snapshots"))
 		if err != nil {
 			return err
 		}

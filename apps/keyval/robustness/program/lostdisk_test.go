@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	own "github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
+
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // awaitReturn waits until the first node, which has lost its data, is a member of its cluster again.
@@ -47,8 +49,8 @@ const listenedInTime = "joining that cluster instead of founding one"
 func (n *node) awaitStranger() {
 	t := n.c.t
 	t.Helper()
-	if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "-id "+n.id+" to rejoin") {
-		t.Fatalf("got the exit code %d, want 2 and the id %s:\n%s", code, n.id, n.Tail())
+	if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "-id "+n.ID+" to rejoin") {
+		t.Fatalf("got the exit code %d, want 2 and the id %s:\n%s", code, n.ID, n.Tail())
 	}
 }
 
@@ -68,7 +70,7 @@ func TestStrangerTakesNoMembersPlace(t *testing.T) {
 			c := newCluster(t, "", append([]string{tt.flag}, fast...)...)
 			first := c.node()
 			if tt.defaultID {
-				first.unnamed, first.id = true, first.raddr
+				first.unnamed, first.ID = true, first.Raft
 			}
 			first.start()
 			c.join(first)
@@ -77,7 +79,8 @@ func TestStrangerTakesNoMembersPlace(t *testing.T) {
 			was := first.incarnation(other)
 			first.term()
 			for _, flags := range [][]string{{"-inmem"}, nil} {
-				stranger := &node{c: c, id: first.id, dir: filepath.Join(t.TempDir(), "data"), haddr: first.haddr, raddr: first.raddr, flags: flags, unnamed: true}
+				stranger := c.outsider(&fleet.Node{ID: first.ID, Dir: filepath.Join(t.TempDir(), "data"), HTTP: first.HTTP, Raft: first.Raft}, flags...)
+				stranger.unnamed = true
 				c.begin(stranger)
 				stranger.awaitStranger()
 			}
@@ -106,7 +109,7 @@ func TestFirstNodeWithoutDataOrIDStops(t *testing.T) {
 			if when == "before them" {
 				kill9(c.nodes[1:]...)
 				first.start()
-				c.nodes[1].start("-join", first.haddr)
+				c.nodes[1].start("-join", first.HTTP)
 				c.begin(c.nodes[2])
 			} else {
 				c.begin(first)
@@ -116,7 +119,7 @@ func TestFirstNodeWithoutDataOrIDStops(t *testing.T) {
 				c.begin(first)
 				first.awaitStranger()
 				c.leader()
-				first.rejoin("-yes", "-join", c.nodes[1].haddr)
+				first.rejoin("-yes", "-join", c.nodes[1].HTTP)
 			}
 			first.unnamed = false
 			c.begin(first)
@@ -131,7 +134,7 @@ func TestStrangerKeepsWritesInMemory(t *testing.T) {
 	c := startCluster(t, "", 2, fast...)
 	first := c.nodes[0]
 	kill9(c.nodes...)
-	first.unnamed, first.dir = true, filepath.Join(t.TempDir(), "data")
+	first.unnamed, first.Dir = true, filepath.Join(t.TempDir(), "data")
 	first.start("-inmem")
 	first.put("order", "paid")
 	c.begin(c.nodes[1])
@@ -139,7 +142,7 @@ func TestStrangerKeepsWritesInMemory(t *testing.T) {
 	if a := first.ask(http.MethodPut, "/key/order", "lost"); a.status != http.StatusServiceUnavailable {
 		t.Errorf("got %v, want that it refuses writes", a)
 	}
-	got := succeedsIn(t, c.dir, "backup", "-stale", "-endpoints", first.haddr, filepath.Join(t.TempDir(), "backup"))
+	got := succeedsIn(t, c.dir, "backup", "-stale", "-endpoints", first.HTTP, filepath.Join(t.TempDir(), "backup"))
 	if !strings.Contains(got.stdout+got.stderr, "1 key") {
 		t.Errorf("got %+v, want a backup of 1 key", got)
 	}
@@ -181,13 +184,13 @@ func TestSurvivorStartsAfterTwoLostDisks(t *testing.T) {
 	first.wipe()
 	second.wipe()
 	first.start()
-	second.start("-join", first.haddr)
-	survivor.start("-join", first.haddr)
-	first.awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "run keyval recover on "+survivor.id)
+	second.start("-join", first.HTTP)
+	survivor.start("-join", first.HTTP)
+	first.awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "run keyval recover on "+survivor.ID)
 
 	survivor.term()
 	first.put("order", "paid")
-	survivor.refusesToStart(1, []string{"may be the only copy", "keyval recover"}, "-join", first.haddr)
+	survivor.refusesToStart(1, []string{"may be the only copy", "keyval recover"}, "-join", first.HTTP)
 }
 
 // After a power cut, the first node starts before the others, whose -join names it. It waits for their leader.
@@ -202,14 +205,14 @@ func TestFirstNodeWithoutDataStartsFirst(t *testing.T) {
 	first.start()
 	first.term()
 	first.start()
-	c.nodes[1].start("-join", first.haddr)
+	c.nodes[1].start("-join", first.HTTP)
 	first.awaitLogged("it rejoins its former cluster")
 	if code := first.term(); code != 0 {
 		t.Errorf("it exited with %d", code)
 	}
 	c.begin(first)
 	first.awaitLogged("it rejoins its former cluster")
-	c.nodes[2].start("-join", first.haddr)
+	c.nodes[2].start("-join", first.HTTP)
 	c.awaitReturn(id)
 }
 
@@ -225,7 +228,7 @@ func TestSecuredFirstNodeWithoutDataRejoins(t *testing.T) {
 	first.start()
 	o.login(first)
 	for range 2 {
-		o.node("-join-token-file", o.join, "-join", first.haddr).start()
+		o.node("-join-token-file", o.join, "-join", first.HTTP).start()
 	}
 	o.members(o.nodes...)
 	first.put("user1", "batman")
@@ -250,11 +253,11 @@ func TestFirstNodeKeepsWhatItAcknowledged(t *testing.T) {
 	if code := first.Code(t); code != 1 {
 		t.Fatalf("got the exit code %d, want 1:\n%s", code, first.Tail())
 	}
-	first.refusesToStart(1, []string{"lists it as a member", "keyval log backup", "keyval rejoin -join ADDR " + first.dir})
-	if got := succeedsIn(t, c.dir, "log", "backup", "-file", filepath.Join(t.TempDir(), "backup"), first.dir); !strings.Contains(got.stdout+got.stderr, "1 key") {
+	first.refusesToStart(1, []string{"lists it as a member", "keyval log backup", "keyval rejoin -join ADDR " + first.Dir})
+	if got := succeedsIn(t, c.dir, "log", "backup", "-file", filepath.Join(t.TempDir(), "backup"), first.Dir); !strings.Contains(got.stdout+got.stderr, "1 key") {
 		t.Errorf("got %+v, want a backup of 1 key", got)
 	}
-	first.rejoin("-yes", "-join", c.nodes[1].haddr)
+	first.rejoin("-yes", "-join", c.nodes[1].HTTP)
 	first.start()
 	c.awaitReturn(id)
 }
@@ -268,17 +271,17 @@ func TestReplacedClusterStopsNoOther(t *testing.T) {
 			c := startCluster(t, "", 3, fast...)
 			first, old, backup := c.nodes[0], c.nodes[1:3], filepath.Join(t.TempDir(), "backup")
 			first.put("user1", "batman")
-			succeedsIn(t, c.dir, "backup", "-endpoints", first.haddr, backup)
+			succeedsIn(t, c.dir, "backup", "-endpoints", first.HTTP, backup)
 			kill9(c.nodes...)
 			first.wipe()
 			first.start()
 			if how == "restored" {
-				succeedsIn(t, c.dir, "restore", "-no-save", "-endpoints", first.haddr, backup)
+				succeedsIn(t, c.dir, "restore", "-no-save", "-endpoints", first.HTTP, backup)
 			} else {
-				c.node().start("-join", first.haddr)
+				c.node().start("-join", first.HTTP)
 			}
 			await(t, "the trial to end", func() error {
-				if _, err := os.Stat(filepath.Join(first.dir, "founded")); err == nil {
+				if _, err := os.Stat(filepath.Join(first.Dir, "founded")); err == nil {
 					return os.ErrExist
 				}
 				return nil
@@ -286,7 +289,7 @@ func TestReplacedClusterStopsNoOther(t *testing.T) {
 			c.startAll(old...)
 			first.awaitAnswer(http.MethodGet, "/status", "", http.StatusOK, "lists it as a member")
 			first.put("user1", "robin")
-			if got := runIn(t, c.dir, "doctor", "-endpoints", first.haddr); got.code != 1 || !strings.Contains(got.stdout, "(claimed)") {
+			if got := runIn(t, c.dir, "doctor", "-endpoints", first.HTTP); got.code != 1 || !strings.Contains(got.stdout, "(claimed)") {
 				t.Errorf("doctor: got %+v, want the finding claimed", got)
 			}
 		})
@@ -300,7 +303,7 @@ func TestStrangerStopsNoCluster(t *testing.T) {
 	n, stranger := c.nodes[0], c.found()
 	id := n.mustStatus().ClusterID
 	await(t, "the stranger to give up", func() error {
-		a, err := stranger.do(http.MethodPost, "/join", fmt.Sprintf(`{"id":%q,"addr":%q,"http_addr":%q}`, n.id, n.raddr, n.haddr))
+		a, err := stranger.do(http.MethodPost, "/join", fmt.Sprintf(`{"id":%q,"addr":%q,"http_addr":%q}`, n.ID, n.Raft, n.HTTP))
 		if err == nil && a.status/100 != 4 {
 			err = fmt.Errorf("got %v", a)
 		}

@@ -19,7 +19,7 @@ const logIsGone = "its Raft log is gone"
 func (n *node) snapshotted(home string) {
 	t := n.c.t
 	t.Helper()
-	await(t, "a snapshot of "+n.id, func() error {
+	await(t, "a snapshot of "+n.ID, func() error {
 		n.put("filler", "value")
 		found, err := filepath.Glob(filepath.Join(home, "snapshots", "*[0-9]"))
 		if err == nil && len(found) == 0 {
@@ -67,17 +67,17 @@ func TestMemberWithoutItsLog(t *testing.T) {
 			c.join(n)
 			c.join(n)
 			n.put("user1", "batman")
-			n.snapshotted(n.dir)
+			n.snapshotted(n.Dir)
 			was := n.incarnation(n)
 			n.term()
 			n.program = program
 
-			log := filepath.Join(n.dir, "log")
+			log := filepath.Join(n.Dir, "log")
 			oldLog := moveAway(t, log)
 			for range 2 { // missing, and then empty
-				before := tree(t, n.dir)
-				n.refusesToStart(1, []string{logIsGone, "mount its disk", "keyval rejoin " + n.dir})
-				if after := tree(t, n.dir); !maps.Equal(before, after) {
+				before := tree(t, n.Dir)
+				n.refusesToStart(1, []string{logIsGone, "mount its disk", "keyval rejoin " + n.Dir})
+				if after := tree(t, n.Dir); !maps.Equal(before, after) {
 					t.Errorf("the directory changed from %v to %v", before, after)
 				}
 				if err := os.MkdirAll(log, 0o700); err != nil {
@@ -85,7 +85,7 @@ func TestMemberWithoutItsLog(t *testing.T) {
 				}
 			}
 
-			n.start("-auto-rejoin", "-join", c.leader().haddr)
+			n.start("-auto-rejoin", "-join", c.leader().HTTP)
 			c.members(c.nodes...)
 			c.awaitKey("user1", "batman", n)
 			if n.incarnation(n) == was {
@@ -95,7 +95,7 @@ func TestMemberWithoutItsLog(t *testing.T) {
 			n.term()
 			ownLog := moveAway(t, log)
 			oldLog()
-			n.refusesToStart(1, []string{"the Raft log in " + log, "keyval rejoin " + n.dir})
+			n.refusesToStart(1, []string{"the Raft log in " + log, "keyval rejoin " + n.Dir})
 			ownLog()
 			n.start()
 			c.awaitKey("user1", "batman", n)
@@ -114,24 +114,24 @@ func TestTwoLostLogs(t *testing.T) {
 			whole.put("user1", "batman")
 			for i, n := range lost {
 				if n.awaitPeers(whole, lost[1-i]); name == "with a snapshot" {
-					n.snapshotted(n.dir)
+					n.snapshotted(n.Dir)
 				}
 			}
 			kill9(lost...)
 			for _, n := range lost {
-				moveAway(t, filepath.Join(n.dir, "log"))
+				moveAway(t, filepath.Join(n.Dir, "log"))
 			}
 			n := lost[0]
-			n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.dir})
-			runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, whole.id+" has its whole log")
-			runIn(t, c.dir, "recover", n.dir).expect(t, 1, whole.id+" has its whole log")
-			if got := runIn(t, c.dir, "doctor", "-endpoints", whole.haddr, n.dir); !strings.Contains(got.stdout, "has its whole log: "+whole.id) {
-				t.Errorf("doctor: got %+v, want it to name %s", got, whole.id)
+			n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.Dir})
+			runIn(t, c.dir, "rejoin", n.Dir).expect(t, 1, whole.ID+" has its whole log")
+			runIn(t, c.dir, "recover", n.Dir).expect(t, 1, whole.ID+" has its whole log")
+			if got := runIn(t, c.dir, "doctor", "-endpoints", whole.HTTP, n.Dir); !strings.Contains(got.stdout, "has its whole log: "+whole.ID) {
+				t.Errorf("doctor: got %+v, want it to name %s", got, whole.ID)
 			}
 
 			whole.term()
-			runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, "recover on a member that has its whole log")
-			if got := runIn(t, c.dir, "recover", whole.dir); got.code != 0 {
+			runIn(t, c.dir, "rejoin", n.Dir).expect(t, 1, "recover on a member that has its whole log")
+			if got := runIn(t, c.dir, "recover", whole.Dir); got.code != 0 {
 				t.Fatalf("got %+v", got)
 			}
 			whole.start()
@@ -148,17 +148,17 @@ func TestMemberWithoutAnyState(t *testing.T) {
 	c := startCluster(t, "", 3, fast...)
 	n, other := c.nodes[0], c.nodes[1]
 	n.put("user1", "batman")
-	for _, flags := range [][]string{{"-join", other.haddr}, {"-auto-rejoin"}} {
+	for _, flags := range [][]string{{"-join", other.HTTP}, {"-auto-rejoin"}} {
 		n.awaitPeers(c.nodes[1:]...)
 		n.term()
-		oldLog := moveAway(t, filepath.Join(n.dir, "log"))
+		oldLog := moveAway(t, filepath.Join(n.Dir, "log"))
 		n.refusesToStart(1, []string{logIsGone})
 		n.start(flags...)
 		c.members(c.nodes...)
 		c.awaitKey("user1", "batman", n)
 
 		n.term()
-		ownLog := moveAway(t, filepath.Join(n.dir, "log"))
+		ownLog := moveAway(t, filepath.Join(n.Dir, "log"))
 		oldLog()
 		n.refusesToStart(1, []string{"another incarnation"})
 		ownLog()
@@ -178,7 +178,7 @@ func TestLogDisksMountedLate(t *testing.T) {
 			var mounts []func()
 			for _, n := range c.nodes {
 				n.term()
-				mounts = append(mounts, moveAway(t, filepath.Join(n.dir, "log")))
+				mounts = append(mounts, moveAway(t, filepath.Join(n.Dir, "log")))
 			}
 			if expect == nil { // a node answers, but has no leader
 				mounts[0]()
@@ -191,13 +191,13 @@ func TestLogDisksMountedLate(t *testing.T) {
 					}
 				}
 			}
-			launchAll(append([]string{"-join", c.nodes[0].haddr + "," + c.nodes[1].haddr + "," + c.nodes[2].haddr}, expect...)...)
+			launchAll(append([]string{"-join", c.nodes[0].HTTP + "," + c.nodes[1].HTTP + "," + c.nodes[2].HTTP}, expect...)...)
 			for _, n := range c.nodes[3-len(mounts):] {
-				await(t, n.id+" to wait", func() error {
+				await(t, n.ID+" to wait", func() error {
 					return errors.Join(hasLogged(n.process, logIsGone), hasLogged(n.process, "could not join yet"))
 				})
 				if expect == nil {
-					await(t, n.id+" to find no leader", func() error { return hasLogged(n.process, "no leader can be reached") })
+					await(t, n.ID+" to find no leader", func() error { return hasLogged(n.process, "no leader can be reached") })
 				}
 			}
 			for _, n := range c.nodes {
@@ -218,8 +218,8 @@ func TestRecoveryWithoutLog(t *testing.T) {
 	t.Run("keyval recover", func(t *testing.T) {
 		t.Parallel()
 		n := newCluster(t, "", eager...).found()
-		n.recoverWithoutLog(n.dir, func() {
-			succeedsIn(t, n.c.dir, "recover", n.dir)
+		n.recoverWithoutLog(n.Dir, func() {
+			succeedsIn(t, n.c.dir, "recover", n.Dir)
 			n.start()
 		})
 	})
@@ -231,7 +231,7 @@ func TestRecoveryWithoutLog(t *testing.T) {
 		n := c.node()
 		c.begin(n)
 		c.oneCluster()
-		n.recoverWithoutLog(filepath.Join(n.dir, "member", "keyval"), func() {
+		n.recoverWithoutLog(filepath.Join(n.Dir, "member", "keyval"), func() {
 			n.flags = []string{"--force-new-cluster"}
 			c.begin(n)
 			c.oneCluster()
@@ -268,7 +268,7 @@ func TestVolatileCustomStoreRestarts(t *testing.T) {
 	c.program = faultyStores(t)
 	n := c.found()
 	n.put("user1", "batman")
-	n.snapshotted(n.dir)
+	n.snapshotted(n.Dir)
 	n.term()
 	n.start()
 	c.awaitKey("user1", "batman", n)
@@ -278,9 +278,9 @@ func TestVolatileCustomStoreRestarts(t *testing.T) {
 
 	// An unguarded store that does keep its log is not mistaken for one.
 	n = c.found("-log-store=dying:0")
-	n.snapshotted(n.dir)
+	n.snapshotted(n.Dir)
 	n.term()
-	moveAway(t, filepath.Join(n.dir, "log"))
+	moveAway(t, filepath.Join(n.Dir, "log"))
 	n.refusesToStart(1, []string{logIsGone})
 }
 
@@ -291,13 +291,13 @@ func TestPartsOfDirectory(t *testing.T) {
 	c := startCluster(t, "", 3, eager...)
 	n, other := c.nodes[1], c.nodes[2]
 	n.put("user1", "batman")
-	n.snapshotted(n.dir)
-	other.snapshotted(other.dir)
+	n.snapshotted(n.Dir)
+	other.snapshotted(other.Dir)
 	n.awaitPeers(other)
 	other.awaitPeers(n)
 	other.term()
 	foreign := t.TempDir()
-	if err := os.CopyFS(foreign, os.DirFS(other.dir)); err != nil {
+	if err := os.CopyFS(foreign, os.DirFS(other.Dir)); err != nil {
 		t.Fatal(err)
 	}
 	other.start()
@@ -312,7 +312,7 @@ func TestPartsOfDirectory(t *testing.T) {
 		"timeline":    {},
 		"LOCK":        {},
 	} {
-		path, from := filepath.Join(n.dir, part), filepath.Join(foreign, part)
+		path, from := filepath.Join(n.Dir, part), filepath.Join(foreign, part)
 		changes := [3]func() error{
 			func() error { return nil },
 			func() error { return os.Mkdir(path, 0o700) },
@@ -353,8 +353,8 @@ func TestConvertedNodeWithoutItsLog(t *testing.T) {
 	n.awaitReady()
 	n.put("user1", "batman")
 	n.term()
-	back := moveAway(t, filepath.Join(n.dir, "member", "keyval", "log"))
-	n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.dir + ";"})
+	back := moveAway(t, filepath.Join(n.Dir, "member", "keyval", "log"))
+	n.refusesToStart(1, []string{logIsGone, "keyval rejoin " + n.Dir + ";"})
 	back()
 	n.c.begin(n)
 	n.c.awaitKey("user1", "batman", n)

@@ -38,10 +38,10 @@ func (c *cluster) writeOn() (written *atomic.Int64, end func()) {
 // awaitRole waits until another node lists a member with the given role.
 func (c *cluster) awaitRole(via, member *node, role string) {
 	c.t.Helper()
-	await(c.t, member.id+" to be "+role, func() error {
-		r := run(c.t, "members", "-endpoints="+via.haddr)
+	await(c.t, member.ID+" to be "+role, func() error {
+		r := run(c.t, "members", "-endpoints="+via.HTTP)
 		for line := range strings.Lines(r.stdout) {
-			if f := strings.Fields(line); len(f) > 1 && f[0] == member.id && f[1] == role {
+			if f := strings.Fields(line); len(f) > 1 && f[0] == member.ID && f[1] == role {
 				return nil
 			}
 		}
@@ -71,8 +71,8 @@ func TestMaintenanceUnderWrites(t *testing.T) {
 	}
 	change := func(via *node, command string, member *node) {
 		t.Helper()
-		if r := run(t, "members", command, "-timeout="+patience.String(), "-endpoints="+via.haddr, member.id); r.code != 0 || !strings.HasPrefix(r.stdout, member.id+" ") {
-			t.Fatalf("%s %s: %+v", command, member.id, r)
+		if r := run(t, "members", command, "-timeout="+patience.String(), "-endpoints="+via.HTTP, member.ID); r.code != 0 || !strings.HasPrefix(r.stdout, member.ID+" ") {
+			t.Fatalf("%s %s: %+v", command, member.ID, r)
 		}
 	}
 	goesOn()
@@ -96,34 +96,34 @@ func TestMaintenanceUnderWrites(t *testing.T) {
 	dead := c.leader()
 	kill9(dead)
 	rest := others(c.nodes, drained, dead, reader)[0]
-	await(t, rest.id+" to lead", func() error { return leads(rest) })
+	await(t, rest.ID+" to lead", func() error { return leads(rest) })
 	goesOn()
 	kill9(drained)
 	drained.start()
 	goesOn()
-	await(t, rest.id+" to lead beside the drained node", func() error { return leads(rest) })
+	await(t, rest.ID+" to lead beside the drained node", func() error { return leads(rest) })
 
 	// Once the dead voter is removed, the quorum counts only live ones, so another may die.
 	change(reader, "promote", reader)
 	change(reader, "demote", dead)
 	kill9(rest)
-	await(t, reader.id+" to lead", func() error { return leads(reader) })
+	await(t, reader.ID+" to lead", func() error { return leads(reader) })
 	goesOn()
 
 	// A promoted node remains a voter when it is restarted with -nonvoter.
 	rest.start()
 	kill9(reader)
-	await(t, rest.id+" to lead", func() error { return leads(rest) })
+	await(t, rest.ID+" to lead", func() error { return leads(rest) })
 	reader.start()
 	c.awaitRole(rest, reader, "voter")
-	await(t, reader.id+" to say that -nonvoter has no effect", func() error {
+	await(t, reader.ID+" to say that -nonvoter has no effect", func() error {
 		if !strings.Contains(reader.Stderr.String(), "this node remains a voter") {
 			return errors.New(reader.Tail())
 		}
 		return nil
 	})
 	change(rest, "undrain", drained)
-	if r := run(t, "members", "lead", "-timeout="+patience.String(), "-endpoints="+rest.haddr, drained.id); r.stdout != drained.id+" leads\n" {
+	if r := run(t, "members", "lead", "-timeout="+patience.String(), "-endpoints="+rest.HTTP, drained.ID); r.stdout != drained.ID+" leads\n" {
 		t.Errorf("it was to lead: %+v", r)
 	}
 	goesOn()

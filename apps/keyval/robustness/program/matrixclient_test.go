@@ -126,7 +126,7 @@ func (m *matrix) visit(c *credential, at *node) *visitor {
 		secure = insecure.NewCredentials()
 	}
 	var err error
-	v.grpc, err = grpc.NewClient("passthrough:///"+at.haddr, grpc.WithNoProxy(), grpc.WithTransportCredentials(secure))
+	v.grpc, err = grpc.NewClient("passthrough:///"+at.HTTP, grpc.WithNoProxy(), grpc.WithTransportCredentials(secure))
 	if err != nil {
 		panic(err) // the options are constant
 	}
@@ -145,7 +145,7 @@ func (v *visitor) close() {
 func (v *visitor) tls() *tls.Config {
 	c := v.credential
 	return &tls.Config{
-		ServerName:         v.at.id, // keeps the nodes' TLS sessions separate
+		ServerName:         v.at.ID, // keeps the nodes' TLS sessions separate
 		InsecureSkipVerify: true,    // the matrix tests what servers accept
 		CurvePreferences:   []tls.CurveID{tls.X25519},
 		ClientSessionCache: c.sessions,
@@ -170,7 +170,7 @@ func (c *credential) asUser() http.Header {
 
 // open sends a request, and returns the response if it grants access.
 func (v *visitor) open(ctx context.Context, via *http.Transport, method, path string, header http.Header, body io.Reader) (*http.Response, error) {
-	r, err := http.NewRequestWithContext(ctx, method, "https://"+v.at.haddr+path, body)
+	r, err := http.NewRequestWithContext(ctx, method, "https://"+v.at.HTTP+path, body)
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +230,7 @@ func (v *visitor) operate(ctx context.Context, method, target string) error {
 	defer v.operating.Unlock()
 	if v.operations == nil || v.operations.Ended() {
 		var err error
-		if v.operations, err = mux.Open(ctx, judging{v.http2}, "https://"+v.at.haddr, v.header); err != nil {
+		if v.operations, err = mux.Open(ctx, judging{v.http2}, "https://"+v.at.HTTP, v.header); err != nil {
 			return err
 		}
 	}
@@ -269,12 +269,12 @@ func (v *visitor) dial(ctx context.Context, addr string) (net.Conn, error) {
 // dialRaft completes the handshake of package tcp as the node of the credential.
 func (v *visitor) dialRaft(ctx context.Context) (net.Conn, error) {
 	const prefix, hello, accepted = "\xc1keyval\x02", 0, 1
-	conn, err := v.dial(ctx, v.at.raddr)
+	conn, err := v.dial(ctx, v.at.Raft)
 	if err != nil {
 		return nil, err
 	}
 	frame := append([]byte(prefix), hello)
-	for _, id := range []string{v.m.clusterID, v.node.ID, v.at.id} {
+	for _, id := range []string{v.m.clusterID, v.node.ID, v.at.ID} {
 		frame = append(append(frame, 0, byte(len(id))), id...)
 	}
 	_, _ = conn.Write(frame) // the read has the better error
@@ -371,7 +371,7 @@ func overJSON(ctx context.Context, v *visitor, method string, request proto.Mess
 }
 
 func overWebSocket(ctx context.Context, v *visitor, method string, request proto.Message, received func(proto.Message) error) error {
-	conn, _, err := websocket.Dial(ctx, "wss://"+v.at.haddr+jsonPath(method), &websocket.DialOptions{
+	conn, _, err := websocket.Dial(ctx, "wss://"+v.at.HTTP+jsonPath(method), &websocket.DialOptions{
 		HTTPClient: &http.Client{Transport: judging{v.http1}}, HTTPHeader: v.header,
 	})
 	if err != nil {

@@ -138,7 +138,7 @@ func (m *matrix) whileLagging(do func()) {
 // awaitFresh is awaitApplied, but also waits until the lagging member knows that its state is recent.
 func (m *matrix) awaitFresh() {
 	m.awaitApplied()
-	await(m.t, "a fresh state at "+m.linked.id, func() error { return m.linked.getJSON("/access?consistency=stale&max_stale=5s", new(api.Access)) })
+	await(m.t, "a fresh state at "+m.linked.ID, func() error { return m.linked.getJSON("/access?consistency=stale&max_stale=5s", new(api.Access)) })
 }
 
 // mayBeTooStale reports whether the member has lagged for so long that it may serve no client, as it
@@ -195,9 +195,9 @@ func (tr *trial) expectAt(places []request, selected func(needs abilities) bool,
 
 // linkEtcdMember puts a link before the peer port of n, which has etcd's flags and has yet to start.
 func linkEtcdMember(n *node, scheme string) *link {
-	k := startLink(n.c.t, n.raddr)
-	n.flags = append(n.flags, fmt.Sprintf("--listen-peer-urls=%s://%s", scheme, n.raddr))
-	n.raddr = k.addr
+	k := startLink(n.c.t, n.Raft)
+	n.flags = append(n.flags, fmt.Sprintf("--listen-peer-urls=%s://%s", scheme, n.Raft))
+	n.Raft = k.addr
 	return k
 }
 

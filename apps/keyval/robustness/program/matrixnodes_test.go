@@ -58,7 +58,7 @@ func testNodeEndings(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.save(secret)
-	addrs := []string{o.node().haddr, o.node().haddr, o.node().haddr}
+	addrs := []string{o.node().HTTP, o.node().HTTP, o.node().HTTP}
 	for _, n := range o.nodes {
 		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=3", "-join=" + strings.Join(addrs, ",")}
 	}
@@ -83,7 +83,7 @@ func (m *matrix) copyOf(n *node) *nodeCopy {
 	m.t.Helper()
 	c, f := &nodeCopy{m: m, of: n}, own.Folder(n.security())
 	signer := m.leader().security()
-	await(m.t, "the files of "+n.id, func() error {
+	await(m.t, "the files of "+n.ID, func() error {
 		var errs [3]error
 		if c.pair, errs[0] = tls.LoadX509KeyPair(f.Cert(), f.Key()); errs[0] == nil {
 			c.node, _, errs[1] = nodecert.Of(c.pair.Leaf)
@@ -92,7 +92,7 @@ func (m *matrix) copyOf(n *node) *nodeCopy {
 		return errors.Join(errs[:]...)
 	})
 	forged := c.withOtherKey()
-	await(m.t, "the record of the key of "+n.id, func() error {
+	await(m.t, "the record of the key of "+n.ID, func() error {
 		v := m.visit(forged, m.leader())
 		defer v.close()
 		if err := plainGet("/checksums")(m.t.Context(), v); !errors.Is(err, errRefused) {
@@ -184,10 +184,10 @@ func (m *matrix) tryWithBystanders(end func(), holdings ...holding) {
 // addMember starts a fourth node with the token in m.join.
 func (m *matrix) addMember(flags ...string) *node {
 	m.t.Helper()
-	n := m.node(append(flags, "-join", m.leader().haddr, "-join-token-file", m.join)...)
+	n := m.node(append(flags, "-join", m.leader().HTTP, "-join-token-file", m.join)...)
 	m.t.Cleanup(func() { kill9(n) })
 	n.start()
-	m.awaitMember(n.id, func(member api.Member) bool { return member.ID != "" && !member.Joining })
+	m.awaitMember(n.ID, func(member api.Member) bool { return member.ID != "" && !member.Joining })
 	return n
 }
 
@@ -232,7 +232,7 @@ func (m *matrix) tryRemoval(flags ...string) {
 func (m *matrix) tryDemotion() {
 	n := m.addMember()
 	defer m.removeMember(n)
-	m.tryWithBystanders(func() { m.admin(http.MethodPatch, "/cluster/"+n.id, `{"votes":false}`) },
+	m.tryWithBystanders(func() { m.admin(http.MethodPatch, "/cluster/"+n.ID, `{"votes":false}`) },
 		holding{credential: m.copyOf(n).certificate("voter's certificate", voterAbilities), loss: loss{lost: canFetchKey}})
 }
 
@@ -244,7 +244,7 @@ func (m *matrix) tryReplacement() {
 		kill9(n)
 		n.wipe()
 		n.start()
-		m.awaitMember(n.id, func(member api.Member) bool {
+		m.awaitMember(n.ID, func(member api.Member) bool {
 			return member.ID != "" && !member.Joining && member.Incarnation != fmt.Sprintf("%016x", old.node.Incarnation)
 		})
 	}, old.holdings("voter's certificate", voterAbilities)...)
@@ -307,7 +307,7 @@ func (m *matrix) rotateWhileAsking(old *nodeCopy, at map[string]*node) {
 		})
 	}
 	leader := at["leader"]
-	if got := run(m.t, "cert", "rotate", "-endpoints", leader.haddr, leader.dir); got.code != 0 {
+	if got := run(m.t, "cert", "rotate", "-endpoints", leader.HTTP, leader.Dir); got.code != 0 {
 		m.t.Fatalf("cert rotate: %+v", got)
 	}
 }

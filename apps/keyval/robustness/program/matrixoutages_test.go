@@ -75,7 +75,7 @@ func testNodeOff(t *testing.T) {
 	rest := others(m.voters, off)
 	kill9(rest...)
 	m.require(off.launch())
-	await(t, "the start of "+off.id, func() error { return off.getJSON("/status", new(any)) })
+	await(t, "the start of "+off.ID, func() error { return off.getJSON("/status", new(any)) })
 	m.check(labeled("before it has caught up", all.each((*trial).noneGranted)))
 
 	m.startAll(rest...)
@@ -91,14 +91,14 @@ const maxUnled = 30 * time.Second
 // startMatrixWithLink starts a cluster whose third member is reached through a link.
 func startMatrixWithLink(t *testing.T) *matrix {
 	o := startOwn(t, 2, matrixTimings...)
-	cut := o.node("-join", o.nodes[0].haddr, "-join-token-file", o.join)
-	link := startLink(t, cut.raddr)
+	cut := o.node("-join", o.nodes[0].HTTP, "-join-token-file", o.join)
+	link := startLink(t, cut.Raft)
 	cut.flags = append(cut.flags, "-raddr-adv", link.addr)
 	cut.start()
-	bound := cut.raddr
-	cut.raddr = link.addr // the address in the member list
+	bound := cut.Raft
+	cut.Raft = link.addr // the address in the member list
 	m := newMatrix(o)
-	cut.raddr, m.linked, m.link = bound, cut, link
+	cut.Raft, m.linked, m.link = bound, cut, link
 	return m
 }
 

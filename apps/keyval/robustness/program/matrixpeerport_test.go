@@ -72,7 +72,7 @@ func testOneAuthority(t *testing.T) {
 func newPeerPortMatrix(c *cluster, certificate *tls.Certificate) *matrix {
 	m := &matrix{
 		ownCluster: &ownCluster{cluster: c}, voters: slices.Clone(c.nodes), vacant: freeAddr(c.t),
-		founder: nodecert.Node{ID: c.nodes[0].id, Incarnation: 1}, tried: map[string]bool{}, swept: map[string]bool{},
+		founder: nodecert.Node{ID: c.nodes[0].ID, Incarnation: 1}, tried: map[string]bool{}, swept: map[string]bool{},
 		absent: canEnroll | canRaft | canRenew | canFetchKey | impossible, plain: certificate == nil, anyClient: certificate,
 	}
 	m.spareKey, m.clusterID = m.newKey(), c.members(c.nodes...).ClusterID
@@ -122,12 +122,12 @@ func (m *matrix) expectTunnel(c *credential, granted bool) {
 // openTunnel returns a tunnel on which a route for nodes was served. It is closed when ctx ends.
 func (v *visitor) openTunnel(ctx context.Context) (net.Conn, error) {
 	const request, reply = "\xc1keyval\x02\x05\x00\x00\x00\x00\x00\x06tunnel", "\xc1keyval\x02\x07"
-	conn, err := v.dial(ctx, v.at.raddr)
+	conn, err := v.dial(ctx, v.at.Raft)
 	if err != nil {
 		return nil, err
 	}
 	_, _ = io.WriteString(conn, request) // the read has the better error
-	frame := make([]byte, len(reply)+2+len(v.m.clusterID)+2+len(v.at.id)+2)
+	frame := make([]byte, len(reply)+2+len(v.m.clusterID)+2+len(v.at.ID)+2)
 	if _, err := io.ReadFull(conn, frame); err != nil {
 		return nil, networkVerdict(err)
 	}

@@ -111,17 +111,17 @@ func TestMaxFormatAfterUpgrade(t *testing.T) {
 	o := startOwn(t, 2, fast...)
 	o.awaitFormat(command.Version)
 	joined := o.node(fmt.Sprint("-max-format=", releases[oldRelease]))
-	joined.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
+	joined.start("-join", o.nodes[0].HTTP, "-join-token-file", o.join)
 	o.members(o.nodes...)
 	moved := o.nodes[1]
 	kill9(moved)
-	moved.env, moved.raddr = []string{holdFormatOf(oldRelease)}, freeAddr(t)
+	moved.env, moved.Raft = []string{holdFormatOf(oldRelease)}, freeAddr(t)
 	moved.start()
 	o.members(o.nodes...)
 	for _, n := range []*node{joined, moved} {
 		await(t, "the warning", func() error { return hasLogged(n.process, "already newer than -max-format") })
 		o.makeLeader(n)
-		n.put(n.id, "led")
+		n.put(n.ID, "led")
 	}
 	o.awaitFormat(command.Version)
 }
@@ -155,7 +155,7 @@ func TestMaxFormatBelowOldestWritten(t *testing.T) {
 	if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "writes no format below") {
 		t.Errorf("got exit code %d, want 2 and the reason:\n%s", code, n.Tail())
 	}
-	if files, _ := os.ReadDir(n.dir); len(files) > 0 {
+	if files, _ := os.ReadDir(n.Dir); len(files) > 0 {
 		t.Errorf("got the files %v, want none", files)
 	}
 }
@@ -190,13 +190,13 @@ func TestClusterOfOldFormat(t *testing.T) {
 
 	joiner := c.node()
 	joiner.program = binary
-	if err := joiner.launch("-join", first.haddr); err != nil {
+	if err := joiner.launch("-join", first.HTTP); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the refusal", func() error { return hasLogged(joiner.process, "first upgrade or remove") })
 	kill9(joiner)
 	if got, err := first.cluster(); err != nil || len(got.Members) != len(members) {
-		t.Fatalf("got the members %+v, %v, want that %s was not admitted", got.Members, err, joiner.id)
+		t.Fatalf("got the members %+v, %v, want that %s was not admitted", got.Members, err, joiner.ID)
 	}
 
 	// The member that holds the format stays down.
@@ -238,10 +238,10 @@ func startHeld(t *testing.T, program, hold string) *heldCluster {
 	h.login(first)
 	h.admit(first, 0)
 	for _, n := range h.nodes[1:] {
-		n.start("-join", first.haddr, "-join-token-file", h.join)
+		n.start("-join", first.HTTP, "-join-token-file", h.join)
 	}
 	h.members(h.nodes...)
-	h.must(program, "login", "-token-file", own.Folder(first.security()).RootToken(), "https://"+first.haddr)
+	h.must(program, "login", "-token-file", own.Folder(first.security()).RootToken(), "https://"+first.HTTP)
 	return h
 }
 
@@ -339,6 +339,6 @@ func (h *heldCluster) use() {
 	kill9(n)
 	n.wipe()
 	h.admit(h.leader(), 0)
-	n.start("-join", h.nodes[0].haddr, "-join-token-file", h.join)
+	n.start("-join", h.nodes[0].HTTP, "-join-token-file", h.join)
 	h.members(h.nodes...)
 }

@@ -21,7 +21,7 @@ func TestDeadNodeIsReplaced(t *testing.T) {
 
 		// One of the three is dead, so nothing could be committed if another were lost.
 		for _, asked := range rest {
-			a := asked.askRemoval(follower.id, "")
+			a := asked.askRemoval(follower.ID, "")
 			if err := a.is(http.StatusConflict, "would_lose_quorum"); err != nil || !strings.Contains(a.problem().Detail, "force") {
 				t.Errorf("removing a living one of two: %v", a)
 			}
@@ -66,7 +66,7 @@ func checkListed(t *testing.T, c *cluster, got api.Cluster) {
 		t.Errorf("two members have one incarnation: %+v", got.Members)
 	}
 	for _, asked := range c.running() { // every node reports the leader's view
-		await(t, "the last contacts at "+asked.id, func() error {
+		await(t, "the last contacts at "+asked.ID, func() error {
 			got, err := asked.cluster()
 			if err != nil {
 				return err
@@ -85,9 +85,9 @@ func checkListed(t *testing.T, c *cluster, got api.Cluster) {
 func (n *node) expectRemoved(t *testing.T) {
 	t.Helper()
 	if code := n.Code(t); code != 0 {
-		t.Errorf("the removed %s ended with %d", n.id, code)
+		t.Errorf("the removed %s ended with %d", n.ID, code)
 	}
 	if !strings.Contains(n.Stderr.String(), "this node was removed from the cluster") {
-		t.Errorf("the removed %s does not say so:\n%s", n.id, n.Tail())
+		t.Errorf("the removed %s does not say so:\n%s", n.ID, n.Tail())
 	}
 }

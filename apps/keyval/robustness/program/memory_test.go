@@ -27,12 +27,12 @@ func TestInMemoryNodeWritesNothing(t *testing.T) {
 			c.awaitKeys(acked, c.nodes...)
 			for _, n := range c.nodes {
 				// Its working and home directory is the data directory's parent.
-				if files := tree(t, filepath.Dir(n.dir)); len(files) != 0 {
-					t.Errorf("%s left %v", n.id, files)
+				if files := tree(t, filepath.Dir(n.Dir)); len(files) != 0 {
+					t.Errorf("%s left %v", n.ID, files)
 				}
 				n.expectNoOpenFile(t)
 				if code := n.term(); code != 0 {
-					t.Errorf("%s ended with %d", n.id, code)
+					t.Errorf("%s ended with %d", n.ID, code)
 				}
 			}
 		})
@@ -48,7 +48,7 @@ func (n *node) expectNoOpenFile(t *testing.T) {
 	proc := fmt.Sprintf("/proc/%d", n.Cmd.Process.Pid)
 	open, err := os.ReadDir(proc + "/fd")
 	if err != nil || len(open) == 0 {
-		t.Fatalf("what %s has open: %v, %v", n.id, open, err)
+		t.Fatalf("what %s has open: %v, %v", n.ID, open, err)
 	}
 	for _, fd := range open {
 		name, err := os.Readlink(filepath.Join(proc, "fd", fd.Name()))
@@ -61,10 +61,10 @@ func (n *node) expectNoOpenFile(t *testing.T) {
 		}
 		var pos, flags int
 		if _, err := fmt.Sscanf(string(info), "pos: %d\nflags: %o", &pos, &flags); err != nil {
-			t.Errorf("how %s has %s open: %v in %q", n.id, name, err, info)
+			t.Errorf("how %s has %s open: %v in %q", n.ID, name, err, info)
 		}
 		if err == nil && flags&(os.O_WRONLY|os.O_RDWR) != 0 {
-			t.Errorf("%s has %s open for writing", n.id, name)
+			t.Errorf("%s has %s open for writing", n.ID, name)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func TestMemoryRules(t *testing.T) {
 		if n.env = memoryLimit(c.limit); i == 0 {
 			n.start()
 		} else {
-			n.start("-join", c.nodes[0].haddr)
+			n.start("-join", c.nodes[0].HTTP)
 		}
 	}
 	c.members(c.nodes...)
@@ -154,7 +154,7 @@ func (c *fullCluster) awaitSettled() {
 		return c.eachRunning(func(n *node) error {
 			s, err := n.status()
 			if err == nil && (s.AppliedIndex < index || s.PurgePending) {
-				err = fmt.Errorf("%s has applied %d of %d entries; purge pending: %t", n.id, s.AppliedIndex, index, s.PurgePending)
+				err = fmt.Errorf("%s has applied %d of %d entries; purge pending: %t", n.ID, s.AppliedIndex, index, s.PurgePending)
 			}
 			return err
 		})
@@ -171,11 +171,11 @@ func (c *fullCluster) install(nth int) {
 	c.cutLogs()
 	returned := time.Now().Truncate(time.Millisecond)
 	away.start()
-	await(c.t, away.id+" to install a snapshot", func() error {
+	await(c.t, away.ID+" to install a snapshot", func() error {
 		var all api.Timeline
 		err := away.getJSON("/timeline", &all)
 		if err == nil && !slices.ContainsFunc(all.Events, func(e api.TimelineEvent) bool {
-			return e.Kind == api.KindSnapshotInstalled && e.Node == away.id && !e.At.Before(returned)
+			return e.Kind == api.KindSnapshotInstalled && e.Node == away.ID && !e.At.Before(returned)
 		}) {
 			err = errors.New("it has not")
 		}
@@ -224,9 +224,9 @@ func (c *fullCluster) checkNodes(step string) {
 	for _, n := range c.nodes {
 		peak := n.peakMemory()
 		if used := n.mustStatus().Usage.StateBytes; used < c.quota/100*95 || peak < used {
-			c.t.Fatalf("%s: %s uses %d of a quota of %d bytes and %d of memory, want a full node", step, n.id, used, c.quota, peak)
+			c.t.Fatalf("%s: %s uses %d of a quota of %d bytes and %d of memory, want a full node", step, n.ID, used, c.quota, peak)
 		}
-		c.checkPeak(step+", "+n.id, peak, c.limit)
+		c.checkPeak(step+", "+n.ID, peak, c.limit)
 	}
 }
 

@@ -50,16 +50,16 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 		w := startWriting("key", c.nodes...)
 		w.awaitMore(t, 100)
 		for _, n := range c.nodes {
-			run(t, "log", "migrate", "-to", to, n.dir).expect(t, 1, n.dir, "in use by another keyval")
+			run(t, "log", "migrate", "-to", to, n.Dir).expect(t, 1, n.Dir, "in use by another keyval")
 			if code := n.term(); code != 0 {
-				t.Errorf("%s ended with %d", n.id, code)
+				t.Errorf("%s ended with %d", n.ID, code)
 			}
 			w.awaitMore(t, 50) // so that it lags when it restarts
-			succeeds(t, "verify", n.dir)
-			if got := succeeds(t, "migrate", "-to", to, n.dir); !strings.Contains(got, "from "+store+" to "+to+": copied") {
+			succeeds(t, "verify", n.Dir)
+			if got := succeeds(t, "migrate", "-to", to, n.Dir); !strings.Contains(got, "from "+store+" to "+to+": copied") {
 				t.Errorf("got %q", got)
 			}
-			succeeds(t, "verify", n.dir)
+			succeeds(t, "verify", n.Dir)
 			n.flags = append(n.flags, "-log-store="+to)
 			n.start()
 			n.awaitReady()
@@ -70,7 +70,7 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 		c.awaitSameState()
 		for _, n := range c.nodes {
 			if s := n.mustStatus(); s.LogStore != to {
-				t.Errorf("%s has its log in %s, want %s", n.id, s.LogStore, to)
+				t.Errorf("%s has its log in %s, want %s", n.ID, s.LogStore, to)
 			}
 		}
 		t.Logf("%d writes were acknowledged", len(acked))
@@ -78,7 +78,7 @@ func TestRollingMigrationUnderWrites(t *testing.T) {
 		// After a power failure, the nodes restart from the new logs.
 		kill9(c.nodes...)
 		for _, n := range c.nodes {
-			succeeds(t, "migrate", "-prune", n.dir)
+			succeeds(t, "migrate", "-prune", n.Dir)
 		}
 		c.startAll(c.nodes...)
 		c.awaitKeys(acked, c.nodes...)
@@ -117,11 +117,11 @@ func TestMigrationAfterAnInstalledSnapshot(t *testing.T) {
 			if code := behind.term(); code != 0 {
 				t.Errorf("it exited with %d", code)
 			}
-			if got := succeeds(t, "verify", behind.dir); strings.Contains(got, "log entries, 1 to") {
+			if got := succeeds(t, "verify", behind.Dir); strings.Contains(got, "log entries, 1 to") {
 				t.Fatalf("it was sent no snapshot: %s", got)
 			}
-			succeeds(t, "migrate", "-to", to, behind.dir)
-			if got := succeeds(t, "verify", behind.dir); strings.Contains(got, "missing") {
+			succeeds(t, "migrate", "-to", to, behind.Dir)
+			if got := succeeds(t, "verify", behind.Dir); strings.Contains(got, "missing") {
 				t.Errorf("got %s", got)
 			}
 			behind.flags = append(behind.flags, "-log-store="+to)

@@ -62,7 +62,7 @@ func usedKeys(t *testing.T) map[string]string {
 	founder.start("-secure")
 	o.login(founder)
 	o.admit(founder, 0)
-	joiner.start("-join", founder.haddr, "-join-token-file", o.join)
+	joiner.start("-join", founder.HTTP, "-join-token-file", o.join)
 	founder.put("password", "secret")
 	founder.put("password", "changed")
 	await(t, "the purge", func() error {

@@ -35,14 +35,14 @@ func TestMonitoring(t *testing.T) {
 	c.found("-metrics-addr=" + profiled)
 	c.join(c.nodes[0])
 	last := c.node()
-	way := openWay(t, last.raddr)
+	way := openWay(t, last.Raft)
 	last.flags = []string{"-raddr-adv=" + way.Addr().String()}
-	last.start("-join", c.nodes[0].haddr)
+	last.start("-join", c.nodes[0].HTTP)
 	p := c.startPrometheus(made)
 	busy := c.keepBusy()
 
 	p.awaitAlert("KeyvalNoBackup")
-	if r := run(t, "backup", "-endpoints="+c.nodes[1].haddr, "a.backup"); r.code != 0 {
+	if r := run(t, "backup", "-endpoints="+c.nodes[1].HTTP, "a.backup"); r.code != 0 {
 		t.Fatal(r.stderr)
 	}
 	await(t, "the end of KeyvalNoBackup", func() error {
@@ -76,8 +76,8 @@ func TestMonitoring(t *testing.T) {
 	p.awaitAlert("KeyvalQuotaShort")
 	setQuota(0)
 	for i := range 6 {
-		to := c.nodes[(i+1)%2].id
-		if r := run(t, "members", "lead", "-endpoints="+c.nodes[0].haddr, to); r.code != 0 {
+		to := c.nodes[(i+1)%2].ID
+		if r := run(t, "members", "lead", "-endpoints="+c.nodes[0].HTTP, to); r.code != 0 {
 			t.Fatal(r.stderr)
 		}
 	}
@@ -102,7 +102,7 @@ func (c *cluster) keepBusy() (stop func()) {
 	c.t.Helper()
 	var endpoints []string
 	for _, n := range c.nodes {
-		endpoints = append(endpoints, n.haddr)
+		endpoints = append(endpoints, n.HTTP)
 	}
 	streams, err := client.New(endpoints, client.Options{Timeout: time.Second})
 	if err != nil {
@@ -175,7 +175,7 @@ func (c *cluster) expectDocumented() {
 // expectProfiles checks that profiles are served only on their own address.
 func (c *cluster) expectProfiles(addr string) {
 	c.t.Helper()
-	for at, want := range map[string]int{addr: http.StatusOK, c.nodes[0].haddr: http.StatusNotFound, c.nodes[1].haddr: http.StatusNotFound} {
+	for at, want := range map[string]int{addr: http.StatusOK, c.nodes[0].HTTP: http.StatusNotFound, c.nodes[1].HTTP: http.StatusNotFound} {
 		resp, err := c.http.Get("http://" + at + "/debug/pprof/heap")
 		if err != nil {
 			c.t.Fatal(err)
@@ -292,7 +292,7 @@ func (c *cluster) startPrometheus(made []string) *prometheus {
 	}
 	var targets []string
 	for _, n := range c.nodes {
-		targets = append(targets, strconv.Quote(n.haddr))
+		targets = append(targets, strconv.Quote(n.HTTP))
 	}
 	scrape := strings.ReplaceAll(readText(c.t, scrapeFile), ": 15s", ": 1s")
 	scrape = regexp.MustCompile(`targets: \[.*\]`).ReplaceAllString(scrape, "targets: ["+strings.Join(targets, ", ")+"]")

@@ -14,12 +14,12 @@ import (
 func (c *cluster) expectAllNamed(via *node, silent ...*node) {
 	c.t.Helper()
 	for _, command := range [][]string{{"status", "-all"}, {"status", "-all", "-o=json"}, {"members"}} {
-		r := run(c.t, append(command, "-endpoints="+via.haddr)...)
+		r := run(c.t, append(command, "-endpoints="+via.HTTP)...)
 		for _, n := range c.nodes {
 			row := ""
 			for line := range strings.Lines(r.stdout) {
-				named := strings.HasPrefix(line, n.id+" ") || strings.HasPrefix(line, `{"node":{"id":"`+n.id+`"`)
-				if named && strings.Contains(line, n.haddr) {
+				named := strings.HasPrefix(line, n.ID+" ") || strings.HasPrefix(line, `{"node":{"id":"`+n.ID+`"`)
+				if named && strings.Contains(line, n.HTTP) {
 					row = line
 				}
 			}
@@ -29,7 +29,7 @@ func (c *cluster) expectAllNamed(via *node, silent ...*node) {
 			}
 			if row == "" || strings.Contains(row, "no answer") != dead {
 				c.t.Errorf("keyval %s has %q of %s, whose silence is %t:\n%s%s",
-					strings.Join(command, " "), row, n.id, dead, r.stdout, r.stderr)
+					strings.Join(command, " "), row, n.ID, dead, r.stdout, r.stderr)
 			}
 		}
 	}
@@ -44,7 +44,7 @@ func TestUnreachableMemberIsReported(t *testing.T) {
 	dead := others(c.nodes, leader)[0]
 	said := func(words string) func() error {
 		return func() error {
-			if !strings.Contains(leader.Stderr.String(), words+`" member=`+dead.id) {
+			if !strings.Contains(leader.Stderr.String(), words+`" member=`+dead.ID) {
 				return errors.New(leader.Tail())
 			}
 			return nil
@@ -94,7 +94,7 @@ func TestNearlyExhaustedQuotaIsReported(t *testing.T) {
 		}
 		return nil
 	})
-	if r := run(t, "status", "-endpoints="+n.haddr); !strings.Contains(r.stdout, n.id+": 95 % of the quota") {
+	if r := run(t, "status", "-endpoints="+n.HTTP); !strings.Contains(r.stdout, n.ID+": 95 % of the quota") {
 		t.Errorf("keyval status does not warn: %s%s", r.stdout, r.stderr)
 	}
 	n.put("key", "x")
@@ -110,8 +110,8 @@ func TestClusterRecoversWhenAllAddressesChange(t *testing.T) {
 	kill9(c.nodes...)
 	var now []string
 	for _, n := range c.nodes {
-		n.haddr, n.raddr = freeAddr(t), freeAddr(t)
-		now = append(now, n.haddr)
+		n.HTTP, n.Raft = freeAddr(t), freeAddr(t)
+		now = append(now, n.HTTP)
 	}
 	lost := c.nodes[0]
 	lost.start()

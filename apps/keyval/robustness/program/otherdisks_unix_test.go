@@ -23,7 +23,7 @@ func TestDataDirectorySpansDisks(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := newCluster(t, store, append([]string{"-shadow-log-store=bolt"}, eager...)...)
 		n := c.node()
-		home := filepath.Dir(n.dir)
+		home := filepath.Dir(n.Dir)
 		chmod(t, filepath.Dir(c.dir), 0o755) // which t.TempDir made private
 		user := unprivileged(t, home)
 		asUser := func(program string, args ...string) *process {
@@ -32,12 +32,12 @@ func TestDataDirectorySpansDisks(t *testing.T) {
 		}
 		run := func() {
 			t.Helper()
-			n.process = asUser(binary, n.args()...)
+			n.adopt(asUser(binary, n.args()...))
 			n.awaitReady()
 		}
 		sh := func(script string) {
 			t.Helper()
-			if p := asUser("/bin/sh", "-c", script, "sh", n.dir); p.Code(t) != 0 {
+			if p := asUser("/bin/sh", "-c", script, "sh", n.Dir); p.Code(t) != 0 {
 				t.Fatal(p.Tail())
 			}
 		}
@@ -54,18 +54,18 @@ func TestDataDirectorySpansDisks(t *testing.T) {
 			t.Error(err)
 		}
 		for _, part := range []string{"log", "snapshots", "shadow"} {
-			if info, err := os.Stat(n.dir + "-" + part); err != nil || info.Mode().Perm()&0o077 != 0 {
+			if info, err := os.Stat(n.Dir + "-" + part); err != nil || info.Mode().Perm()&0o077 != 0 {
 				t.Errorf("%s is open to others: %v, %v", part, info, err)
 			}
 		}
 		kill9(n)
 
 		to := map[string]string{"bolt": "wal", "wal": "bolt", "pebble": "bolt"}[store]
-		p := asUser(binary, "log", "migrate", "-prune", "-to", to, n.dir)
-		if code := p.Code(t); code != 0 || !strings.Contains(p.Stdout.String(), "the old log is still in "+n.dir+"-log;") {
+		p := asUser(binary, "log", "migrate", "-prune", "-to", to, n.Dir)
+		if code := p.Code(t); code != 0 || !strings.Contains(p.Stdout.String(), "the old log is still in "+n.Dir+"-log;") {
 			t.Errorf("it exited with %d and does not say what became of the log:\n%s", code, p.Tail())
 		}
-		if _, err := os.Lstat(filepath.Join(n.dir, "log")); err == nil {
+		if _, err := os.Lstat(filepath.Join(n.Dir, "log")); err == nil {
 			t.Error("the link to the old log is still there")
 		}
 	})

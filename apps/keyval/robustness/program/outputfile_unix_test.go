@@ -76,7 +76,7 @@ func TestExportPreservesLinksAndSpecialFiles(t *testing.T) {
 	if err := os.WriteFile(file("all"), []byte("before\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$1" export -endpoints "$2" -file /dev/stdout >> "$3"`, "sh", binary, c.nodes[0].haddr, file("all"))
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$1" export -endpoints "$2" -file /dev/stdout >> "$3"`, "sh", binary, c.nodes[0].HTTP, file("all"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
 	}

@@ -14,12 +14,12 @@ func TestRootInAnotherUsersDirectory(t *testing.T) {
 	t.Parallel()
 	n := newCluster(t, "wal").found()
 	n.term()
-	runQuietly(t, "log", "migrate", "-to=bolt", n.dir)
+	runQuietly(t, "log", "migrate", "-to=bolt", n.Dir)
 
-	for _, args := range [][]string{{"log", "migrate", "-to=pebble", n.dir}, {"recover", n.dir}} {
-		unprivileged(t, n.dir)
-		runQuietly(t, "recover", "-dry-run", n.dir)
-		runQuietly(t, "log", "migrate", "-prune", n.dir)
-		run(t, args...).expect(t, 0, "warning", n.dir, "chown -R 65534")
+	for _, args := range [][]string{{"log", "migrate", "-to=pebble", n.Dir}, {"recover", n.Dir}} {
+		unprivileged(t, n.Dir)
+		runQuietly(t, "recover", "-dry-run", n.Dir)
+		runQuietly(t, "log", "migrate", "-prune", n.Dir)
+		run(t, args...).expect(t, 0, "warning", n.Dir, "chown -R 65534")
 	}
 }

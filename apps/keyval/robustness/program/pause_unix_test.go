@@ -46,7 +46,7 @@ func TestPausedLeaderServesNoStaleData(t *testing.T) {
 		sent.Wait()
 		old.Signal(t, syscall.SIGCONT)
 		reading.Wait()
-		await(t, "linearizable reads at "+old.id, func() error {
+		await(t, "linearizable reads at "+old.ID, func() error {
 			a, err := old.do(http.MethodGet, "/key/user1?consistency=linearizable", "")
 			if err == nil && a.status == http.StatusOK && a.body != object("user1", value)+"\n" {
 				t.Errorf("it reads %v, want %s", a, value)
@@ -59,15 +59,15 @@ func TestPausedLeaderServesNoStaleData(t *testing.T) {
 // awaitOtherLeader waits until the nodes agree that one of them is the leader.
 func awaitOtherLeader(t *testing.T, old *node, nodes []*node) {
 	t.Helper()
-	await(t, "another leader than "+old.id, func() error {
+	await(t, "another leader than "+old.ID, func() error {
 		leaders := map[string]bool{}
 		for _, n := range nodes {
 			s, err := n.status()
 			if err != nil {
 				return err
 			}
-			if s.Leader == nil || s.Leader.ID == old.id {
-				return errors.New(n.id + " knows no other")
+			if s.Leader == nil || s.Leader.ID == old.ID {
+				return errors.New(n.ID + " knows no other")
 			}
 			leaders[s.Leader.ID] = true
 		}

@@ -57,7 +57,7 @@ func overTLS(t *testing.T, with ...tls.Certificate) *http.Transport {
 // awaitAnswer repeats a request until the response has the status and contains the text.
 func (n *node) awaitAnswer(method, path, body string, status int, text string) {
 	n.c.t.Helper()
-	await(n.c.t, method+" "+path+" at "+n.id, func() error {
+	await(n.c.t, method+" "+path+" at "+n.ID, func() error {
 		a, err := n.do(method, path, body)
 		if err == nil && (a.status != status || !strings.Contains(a.body, text)) {
 			err = fmt.Errorf("got %v, want %d and %q", a, status, text)
@@ -138,7 +138,7 @@ func TestEtcdFlagsNeedOnlyPeerPort(t *testing.T) {
 	c.nodes[0].awaitAnswer(http.MethodPut, "/encryption", secure, http.StatusConflict, "etcdctl auth disable")
 
 	// keyval's commands log in without TLS on the member's machine.
-	home, at := t.TempDir(), "http://"+c.nodes[0].haddr
+	home, at := t.TempDir(), "http://"+c.nodes[0].HTTP
 	if err := os.WriteFile(filepath.Join(home, "password"), []byte(matrixPassword), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -200,7 +200,7 @@ func TestEtcdFlagsBesideOwnFlags(t *testing.T) {
 		if n == first {
 			return line(n)
 		}
-		return []string{"-id", n.id, "-haddr", n.haddr, "-raddr", n.raddr, "-join", first.haddr, "-heartbeat-timeout=1s", "-election-timeout=1s", n.dir}
+		return []string{"-id", n.ID, "-haddr", n.HTTP, "-raddr", n.Raft, "-join", first.HTTP, "-heartbeat-timeout=1s", "-election-timeout=1s", n.Dir}
 	}
 	second := c.node()
 	second.start()
@@ -231,7 +231,7 @@ func TestEtcdFlagsSingleMemberTurnsToTLS(t *testing.T) {
 		if n.process != nil {
 			kill9(n)
 		}
-		flags = append(flags, "--listen-client-urls=http://"+local+",https://"+n.haddr, "--advertise-client-urls=https://balancer.example:2379",
+		flags = append(flags, "--listen-client-urls=http://"+local+",https://"+n.HTTP, "--advertise-client-urls=https://balancer.example:2379",
 			"--cert-file=node.crt", "--key-file=node.key")
 		n.flags = flags
 		n.start()

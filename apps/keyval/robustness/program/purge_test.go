@@ -27,7 +27,7 @@ func (n *node) filesWith(text string) (found []string) {
 	}
 	defer decoder.Close()
 	const frameMagic = "\x28\xb5\x2f\xfd"
-	_ = filepath.WalkDir(n.dir, func(path string, _ fs.DirEntry, _ error) error { // files come and go
+	_ = filepath.WalkDir(n.Dir, func(path string, _ fs.DirEntry, _ error) error { // files come and go
 		b, _ := os.ReadFile(path)
 		has := bytes.Contains(b, []byte(text))
 		for _, frame := range bytes.Split(b, []byte(frameMagic))[1:] {
@@ -35,7 +35,7 @@ func (n *node) filesWith(text string) (found []string) {
 			has = has || bytes.Contains(raw, []byte(text))
 		}
 		if has {
-			found = append(found, strings.TrimPrefix(path, n.dir))
+			found = append(found, strings.TrimPrefix(path, n.Dir))
 		}
 		return nil
 	})
@@ -44,7 +44,7 @@ func (n *node) filesWith(text string) (found []string) {
 
 // awaitPurged waits until the node has applied index and has no purge pending.
 func (n *node) awaitPurged(index uint64) {
-	await(n.c.t, "the purge on "+n.id, func() error {
+	await(n.c.t, "the purge on "+n.ID, func() error {
 		s, err := n.status()
 		if err == nil && (s.AppliedIndex < index || s.PurgePending) {
 			err = fmt.Errorf("it has applied %d of %d, and pending is %v", s.AppliedIndex, index, s.PurgePending)
@@ -74,7 +74,7 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 	leader.put("password", "changed")
 	w := startWriting("key", leader, killed)
 	for _, n := range c.nodes {
-		await(t, "the secret in a snapshot of "+n.id, func() error {
+		await(t, "the secret in a snapshot of "+n.ID, func() error {
 			if found := n.filesWith(secret); !slices.ContainsFunc(found, func(f string) bool { return strings.HasSuffix(f, "state.bin") }) {
 				return fmt.Errorf("it is only in %v", found)
 			}
@@ -82,8 +82,8 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 		})
 	}
 	kill9(down)
-	succeeds(t, "migrate", "-to", other, down.dir)
-	succeeds(t, "migrate", "-to", store, down.dir)
+	succeeds(t, "migrate", "-to", other, down.Dir)
+	succeeds(t, "migrate", "-to", store, down.Dir)
 
 	await(t, "the purge", func() error {
 		a, err := leader.do(http.MethodDelete, "/history?key=password", "")
@@ -98,23 +98,23 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 	for _, n := range c.nodes {
 		n.awaitPurged(s.AppliedIndex)
 		if found := n.filesWith(secret); len(found) > 0 {
-			t.Errorf("%s still has the secret in %v", n.id, found)
+			t.Errorf("%s still has the secret in %v", n.ID, found)
 		}
 	}
 	w.awaitMore(t, 20)
 	acked := w.stop()
 
 	kill9(c.nodes...)
-	succeeds(t, "verify", leader.dir)
-	succeeds(t, "migrate", "-to", other, down.dir)
-	succeeds(t, "migrate", "-to", store, down.dir)
+	succeeds(t, "verify", leader.Dir)
+	succeeds(t, "migrate", "-to", other, down.Dir)
+	succeeds(t, "migrate", "-to", store, down.Dir)
 	c.startAll(c.nodes...)
 	acked["password"] = "changed"
 	c.awaitKeys(acked, c.nodes...)
 	c.awaitSameState()
 	for _, n := range c.nodes {
 		if s, err := n.status(); err != nil || s.PurgePending || strings.Contains(n.Stderr.String(), "purge") {
-			t.Errorf("%s repeats a finished purge: %v\n%s", n.id, err, n.Tail())
+			t.Errorf("%s repeats a finished purge: %v\n%s", n.ID, err, n.Tail())
 		}
 	}
 
@@ -124,13 +124,13 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 	leader.put("password", "changed again")
 	down = others(c.nodes, leader)[0]
 	kill9(down)
-	r := run(t, "purge", "-yes", "-endpoints", leader.haddr, "password")
-	if r.code != 0 || !strings.Contains(r.stderr, down.id+" (") {
-		t.Errorf("keyval purge ended with %d, and does not name %s:\n%s", r.code, down.id, r.stderr)
+	r := run(t, "purge", "-yes", "-endpoints", leader.HTTP, "password")
+	if r.code != 0 || !strings.Contains(r.stderr, down.ID+" (") {
+		t.Errorf("keyval purge ended with %d, and does not name %s:\n%s", r.code, down.ID, r.stderr)
 	}
 	for _, n := range others(c.nodes, down) {
-		if found := n.filesWith(secret); len(found) > 0 && !strings.Contains(r.stderr, n.id+" (") {
-			t.Errorf("keyval purge does not name %s, which has the secret in %v:\n%s", n.id, found, r.stderr)
+		if found := n.filesWith(secret); len(found) > 0 && !strings.Contains(r.stderr, n.ID+" (") {
+			t.Errorf("keyval purge does not name %s, which has the secret in %v:\n%s", n.ID, found, r.stderr)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func TestMinorityRefusesWritesAndAnswersReads(t *testing.T) {
 		for _, call := range []struct{ method, path, body string }{
 			{http.MethodPost, "/key", object("never", "written")},
 			{http.MethodDelete, "/key/user1", ""},
-			{http.MethodDelete, "/cluster/" + followers[0].id, ""},
+			{http.MethodDelete, "/cluster/" + followers[0].ID, ""},
 			{http.MethodPost, "/join", fmt.Sprintf(`{"id":"node9","addr":%q}`, freeAddr(t))},
 		} {
 			a := leader.ask(call.method, call.path, call.body)

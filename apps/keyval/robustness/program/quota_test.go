@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
 // A quota holds in both APIs, at a follower and after a restart, and every diagnosis names its prefix.
@@ -32,7 +34,7 @@ func TestPrefixQuota(t *testing.T) {
 	follower.awaitEvents("quota_changed", "space_short")
 	follower.awaitAnswer(http.MethodGet, "/metrics", "", http.StatusOK, `keyval_full_prefixes{prefix="team/"} 1`)
 	follower.awaitAnswer(http.MethodGet, "/overview", "", http.StatusOK, `the prefix \"team/\" uses 100 % of its quota of 2 keys`)
-	if r := run(t, "doctor", "-endpoints="+follower.haddr); r.code != 1 || !strings.Contains(r.stdout, `the prefix "team/" uses 100 %`) {
+	if r := run(t, "doctor", "-endpoints="+follower.HTTP); r.code != 1 || !strings.Contains(r.stdout, `the prefix "team/" uses 100 %`) {
 		t.Errorf("doctor exited with %d: %s", r.code, r.stdout)
 	}
 	kill9(c.nodes...)
@@ -49,7 +51,7 @@ func TestMetricsPortHidesPrefixes(t *testing.T) {
 		n.awaitAnswer(http.MethodPut, "/quotas?prefix=team/", `{"max_keys":1}`, http.StatusOK, "")
 		n.put("team/a", "1")
 		n.awaitAnswer(http.MethodGet, "/metrics", "", http.StatusOK, `keyval_prefix_keys{prefix="team/"} 1`)
-		port := &node{c: c, haddr: addr}
+		port := c.outsider(&fleet.Node{HTTP: addr})
 		if got := port.mustAsk(http.MethodGet, "/metrics", ""); strings.Contains(got, "team/") != public || strings.Contains(got, `keyval_full_prefixes{prefix=""} 1`) == public {
 			t.Errorf("with -metrics-prefixes=%v:\n%s", public, got)
 		}

@@ -26,7 +26,7 @@ func TestAcknowledgedWritesAreVisible(t *testing.T) {
 		"", "?consistency=leader", "?consistency=linearizable", "?consistency=strong", "?min_revision=",
 	} {
 		for _, n := range c.nodes {
-			value := fmt.Sprint(n.id, i)
+			value := fmt.Sprint(n.ID, i)
 			full := query
 			await(t, "a write", func() error {
 				a, err := c.nodes[i%len(c.nodes)].do(http.MethodPost, "/key", object("user1", value))
@@ -35,10 +35,10 @@ func TestAcknowledgedWritesAreVisible(t *testing.T) {
 				}
 				return errors.Join(err, a.is(http.StatusOK, ""))
 			})
-			await(t, "a read of "+n.id+" with "+full, func() error { // an election may be under way
+			await(t, "a read of "+n.ID+" with "+full, func() error { // an election may be under way
 				a, err := n.do(http.MethodGet, "/key/user1"+full, "")
 				if err == nil && a.status == http.StatusOK && a.body != object("user1", value)+"\n" {
-					t.Errorf("%s at %s: %v, want %s", full, n.id, a, value)
+					t.Errorf("%s at %s: %v, want %s", full, n.ID, a, value)
 				}
 				return errors.Join(err, a.is(http.StatusOK, ""))
 			})
@@ -66,13 +66,13 @@ func (c *cluster) joinBehindLink(flags ...string) (n *node, cut func()) {
 	c.t.Helper()
 	leader := c.leader()
 	n = c.node(flags...)
-	link, err := slowlink.Listen(n.raddr, slowlink.Config{})
+	link, err := slowlink.Listen(n.Raft, slowlink.Config{})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	cut = func() { _ = link.Close() } // a second call fails
 	c.t.Cleanup(cut)
-	n.start("-raddr-adv", link.Addr(), "-join", leader.haddr)
+	n.start("-raddr-adv", link.Addr(), "-join", leader.HTTP)
 	n.awaitReady()
 	return n, cut
 }
@@ -93,7 +93,7 @@ func TestReadsAtCutOffNode(t *testing.T) {
 				return n.ask(http.MethodGet, "/key/color?consistency=linearizable", "").is(http.StatusServiceUnavailable, "no_leader")
 			})
 
-			kv, err := client.New([]string{n.haddr}, client.Options{Timeout: 2 * time.Second})
+			kv, err := client.New([]string{n.HTTP}, client.Options{Timeout: 2 * time.Second})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +109,7 @@ func TestReadsAtCutOffNode(t *testing.T) {
 			if a := n.ask(http.MethodGet, "/key/color?raw&min_revision=1", ""); a.body != "old" {
 				t.Errorf("with min_revision: got %v, want the old value", a)
 			}
-			if r := run(t, "status", "-endpoints", n.haddr); !strings.Contains(r.stdout, n.id) {
+			if r := run(t, "status", "-endpoints", n.HTTP); !strings.Contains(r.stdout, n.ID) {
 				t.Errorf("keyval status: got %+v, want the node's status", r)
 			}
 		})

@@ -34,7 +34,7 @@ func startReading(key, value string, nodes []*node) *reads {
 			for {
 				err := n.has(key, value)
 				r.mu.Lock()
-				r.count[n.id]++
+				r.count[n.ID]++
 				if err != nil {
 					r.failures = append(r.failures, err.Error())
 				}

@@ -24,15 +24,15 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	c.awaitKey("user1", "batman", c.nodes...)
 	old := c.nodes[0].mustStatus().ClusterID
 	survivor, rest := c.nodes[1], others(c.nodes, c.nodes[1])
-	runIn(t, c.dir, "recover", survivor.dir).expect(t, 1, "in use by another keyval")
+	runIn(t, c.dir, "recover", survivor.Dir).expect(t, 1, "in use by another keyval")
 	kill9(survivor)
-	runIn(t, c.dir, "recover", survivor.dir).expect(t, 1, "is not lost")
+	runIn(t, c.dir, "recover", survivor.Dir).expect(t, 1, "is not lost")
 	kill9(rest...)
 
-	if r := runIn(t, c.dir, "recover", "-dry-run", survivor.dir); r.code != 0 || !strings.Contains(r.stdout, "Nothing was changed") {
+	if r := runIn(t, c.dir, "recover", "-dry-run", survivor.Dir); r.code != 0 || !strings.Contains(r.stdout, "Nothing was changed") {
 		t.Fatalf("the dry run ended with %d: %s%s", r.code, r.stdout, r.stderr)
 	}
-	if r := runIn(t, c.dir, "recover", survivor.dir); r.code != 0 {
+	if r := runIn(t, c.dir, "recover", survivor.Dir); r.code != 0 {
 		t.Fatalf("it exited with %d: %s", r.code, r.stderr)
 	}
 	survivor.start()
@@ -50,12 +50,12 @@ func TestRecoveryAfterQuorumLoss(t *testing.T) {
 	}
 	for _, n := range rest {
 		if code := n.Code(t); code != 0 || !strings.Contains(n.Stderr.String(), "was removed from the cluster") {
-			t.Errorf("%s came back to the old cluster and ended with %d:\n%s", n.id, code, n.Tail())
+			t.Errorf("%s came back to the old cluster and ended with %d:\n%s", n.ID, code, n.Tail())
 		}
 	}
 	for _, n := range rest[:2] {
 		n.wipe()
-		n.start("-join", survivor.haddr)
+		n.start("-join", survivor.HTTP)
 	}
 	trio := []*node{survivor, rest[0], rest[1]}
 	c.members(trio...)
@@ -75,12 +75,12 @@ func TestRecoveryFromOpenNonvoter(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
 	first := c.found()
-	n := c.node("-nonvoter", "-join", first.haddr)
+	n := c.node("-nonvoter", "-join", first.HTTP)
 	n.start()
 	first.put("user1", "batman")
 	c.awaitKey("user1", "batman", n)
 	kill9(first, n)
-	if got := succeedsIn(t, c.dir, "recover", n.dir); got.stderr != "" {
+	if got := succeedsIn(t, c.dir, "recover", n.Dir); got.stderr != "" {
 		t.Errorf("got the warning %q", got.stderr)
 	}
 	n.start()
@@ -95,13 +95,13 @@ func TestQuickRecoveryDoesNotOvertakeClock(t *testing.T) {
 	t.Parallel()
 	lost, c := newCluster(t, ""), newCluster(t, "")
 	file := filepath.Join(c.dir, "backup")
-	succeedsIn(t, c.dir, "backup", "-endpoints", lost.found().haddr, file)
+	succeedsIn(t, c.dir, "backup", "-endpoints", lost.found().HTTP, file)
 	n := c.found()
-	succeedsIn(t, c.dir, "restore", "-endpoints", n.haddr, file)
+	succeedsIn(t, c.dir, "restore", "-endpoints", n.HTTP, file)
 	kill9(n)
-	succeedsIn(t, c.dir, "recover", n.dir)
+	succeedsIn(t, c.dir, "recover", n.Dir)
 	var got struct{ Revision int64 }
-	if err := json.Unmarshal([]byte(succeedsIn(t, c.dir, "recover", "-dry-run", "-o=json", n.dir).stdout), &got); err != nil {
+	if err := json.Unmarshal([]byte(succeedsIn(t, c.dir, "recover", "-dry-run", "-o=json", n.Dir).stdout), &got); err != nil {
 		t.Fatal(err)
 	}
 	if now := time.Now().UnixMicro(); got.Revision == 0 || got.Revision > now+1 {
@@ -116,7 +116,7 @@ func TestRecoveryWithoutCAKey(t *testing.T) {
 			t.Parallel()
 			o := startOwn(t, 1, fast...)
 			first := o.nodes[0]
-			n := o.node(flag, "-join", first.haddr, "-join-token-file", o.join)
+			n := o.node(flag, "-join", first.HTTP, "-join-token-file", o.join)
 			n.start()
 			n.awaitProgress()
 			first.put("user1", "batman")
@@ -132,12 +132,12 @@ func TestRecoveryWithoutCAKey(t *testing.T) {
 				if err := os.WriteFile(key, []byte("damaged"), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				runIn(t, o.dir, "recover", n.dir).expect(t, 1, "is unchanged", "delete ca.key")
+				runIn(t, o.dir, "recover", n.Dir).expect(t, 1, "is unchanged", "delete ca.key")
 				hide(t, key)
 			}
 			warns := func(flag string, words ...string) {
 				t.Helper()
-				got := succeedsIn(t, o.dir, "recover", flag, n.dir).stderr
+				got := succeedsIn(t, o.dir, "recover", flag, n.Dir).stderr
 				for _, want := range append(words, "user root keeps: account") {
 					if !strings.Contains(got, want) {
 						t.Errorf("recover %s: got %q, want %q", flag, got, want)
@@ -152,14 +152,14 @@ func TestRecoveryWithoutCAKey(t *testing.T) {
 
 			n.start()
 			home := t.TempDir()
-			succeedsIn(t, home, "login", "-token-file", f.RootToken(), "https://"+n.haddr)
+			succeedsIn(t, home, "login", "-token-file", f.RootToken(), "https://"+n.HTTP)
 			o.login(n)
 			o.awaitKey("user1", "batman", n)
 			if got := n.ask(http.MethodGet, "/tokens?all=true", ""); got.status != http.StatusOK || strings.Contains(got.body, `"join"`) {
 				t.Errorf("got the tokens %v, want no join token of the old CA", got)
 			}
 			o.admit(n, 0)
-			late := o.node("-join", n.haddr, "-join-token-file", o.join)
+			late := o.node("-join", n.HTTP, "-join-token-file", o.join)
 			late.start()
 			o.members(n, late)
 			late.awaitAuthorityKey()

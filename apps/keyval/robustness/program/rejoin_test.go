@@ -24,7 +24,7 @@ import (
 // rejoin runs keyval rejoin on the stopped node, and returns the folder that it made.
 func (n *node) rejoin(flags ...string) string {
 	n.c.t.Helper()
-	got := succeedsIn(n.c.t, n.c.dir, append([]string{"rejoin", "-o=json", n.dir}, flags...)...)
+	got := succeedsIn(n.c.t, n.c.dir, append([]string{"rejoin", "-o=json", n.Dir}, flags...)...)
 	var made struct {
 		SetAside string `json:"set_aside"`
 	}
@@ -38,11 +38,11 @@ func (n *node) rejoin(flags ...string) string {
 func (n *node) refusesRejoin(code int, words string, flags ...string) {
 	t := n.c.t
 	t.Helper()
-	before := fileSizes(t, n.dir)
-	if got := runIn(t, n.c.dir, append([]string{"rejoin", n.dir}, flags...)...); got.code != code || !strings.Contains(got.stderr, words) {
+	before := fileSizes(t, n.Dir)
+	if got := runIn(t, n.c.dir, append([]string{"rejoin", n.Dir}, flags...)...); got.code != code || !strings.Contains(got.stderr, words) {
 		t.Errorf("got exit code %d and %q, want %d and %q", got.code, got.stderr, code, words)
 	}
-	if after := fileSizes(t, n.dir); after != before {
+	if after := fileSizes(t, n.Dir); after != before {
 		t.Errorf("the directory changed from\n%s\nto\n%s", before, after)
 	}
 }
@@ -50,11 +50,11 @@ func (n *node) refusesRejoin(code int, words string, flags ...string) {
 // awaitPeers waits until the node has noted the addresses of the others.
 func (n *node) awaitPeers(peers ...*node) {
 	n.c.t.Helper()
-	await(n.c.t, "the record of "+n.id, func() error {
-		text, err := os.ReadFile(datadir.PeersFile(n.dir))
+	await(n.c.t, "the record of "+n.ID, func() error {
+		text, err := os.ReadFile(datadir.PeersFile(n.Dir))
 		for _, peer := range peers {
-			if err == nil && !strings.Contains(string(text), peer.raddr) {
-				err = fmt.Errorf("it lacks %s", peer.id)
+			if err == nil && !strings.Contains(string(text), peer.Raft) {
+				err = fmt.Errorf("it lacks %s", peer.ID)
 			}
 		}
 		return err
@@ -74,35 +74,35 @@ func TestFounderRejoins(t *testing.T) {
 	c := startCluster(t, "wal", 3, fast...)
 	n, rest := c.nodes[0], c.nodes[1:]
 	id := n.mustStatus().ClusterID
-	runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, "in use")
+	runIn(t, c.dir, "rejoin", n.Dir).expect(t, 1, "in use")
 	for _, tt := range []struct {
 		name  string
 		stops func(value string)
 	}{
 		{"removed", func(string) {
-			succeedsIn(t, c.dir, "members", "remove", "-endpoints", rest[0].haddr, n.id)
-			if n.Code(t); !strings.Contains(n.Stderr.String(), "keyval rejoin "+n.dir) {
+			succeedsIn(t, c.dir, "members", "remove", "-endpoints", rest[0].HTTP, n.ID)
+			if n.Code(t); !strings.Contains(n.Stderr.String(), "keyval rejoin "+n.Dir) {
 				t.Errorf("the removed node does not advise keyval rejoin:\n%s", n.Tail())
 			}
-			if got := runIn(t, c.dir, "doctor", n.dir); got.code != 1 || !strings.Contains(got.stdout, "no longer a member") {
+			if got := runIn(t, c.dir, "doctor", n.Dir); got.code != 1 || !strings.Contains(got.stdout, "no longer a member") {
 				t.Errorf("doctor on the removed node's directory: got %+v", got)
 			}
 		}},
 		{"damaged log", func(value string) {
 			n.term()
-			flipBit(t, filepath.Join(n.dir, "log"), value)
+			flipBit(t, filepath.Join(n.Dir, "log"), value)
 		}},
 		{"damaged marker", func(string) {
 			n.term()
-			overwrite(t, n.dir, "keyval.json")
+			overwrite(t, n.Dir, "keyval.json")
 		}},
 		{"lost marker", func(string) {
 			n.term()
-			hide(t, filepath.Join(n.dir, "keyval.json"))
+			hide(t, filepath.Join(n.Dir, "keyval.json"))
 		}},
 		{"older release", func(string) {
 			n.term()
-			hide(t, datadir.PeersFile(n.dir))
+			hide(t, datadir.PeersFile(n.Dir))
 		}},
 	} {
 		value := "written before: " + tt.name
@@ -132,17 +132,17 @@ func TestFounderWithoutFilesRejoins(t *testing.T) {
 	for _, left := range []string{"", ".", "timeline"} {
 		n.term()
 		n.vanish()
-		runIn(t, c.dir, "rejoin", n.dir).expect(t, 1, "-join")
-		runIn(t, c.dir, "rejoin", "-join", n.haddr, n.dir).expect(t, 1, "no leader can be reached", "restore a backup")
-		if _, err := os.Stat(n.dir); err == nil {
+		runIn(t, c.dir, "rejoin", n.Dir).expect(t, 1, "-join")
+		runIn(t, c.dir, "rejoin", "-join", n.HTTP, n.Dir).expect(t, 1, "no leader can be reached", "restore a backup")
+		if _, err := os.Stat(n.Dir); err == nil {
 			t.Fatal("a refused command has left a directory")
 		}
 		if left != "" {
-			if err := os.MkdirAll(filepath.Join(n.dir, left), 0o700); err != nil {
+			if err := os.MkdirAll(filepath.Join(n.Dir, left), 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if folder := n.rejoin("-join", other.haddr); (folder != "") != (left == "timeline") {
+		if folder := n.rejoin("-join", other.HTTP); (folder != "") != (left == "timeline") {
 			t.Errorf("with %q left: got the folder %q", left, folder)
 		}
 		n.start()
@@ -153,7 +153,7 @@ func TestFounderWithoutFilesRejoins(t *testing.T) {
 	}
 	foreign := t.TempDir()
 	overwrite(t, foreign, "thesis.tex")
-	runIn(t, c.dir, "rejoin", "-join", other.haddr, foreign).expect(t, 1, "not a node's data directory")
+	runIn(t, c.dir, "rejoin", "-join", other.HTTP, foreign).expect(t, 1, "not a node's data directory")
 }
 
 func TestDamagedFilesAdviseRejoin(t *testing.T) {
@@ -164,7 +164,7 @@ func TestDamagedFilesAdviseRejoin(t *testing.T) {
 	for file, text := range map[string]string{
 		"log/wal-meta.db": "", "log/guard.mark": "garbage", "security/ca.crt": "garbage", "security/node.crt": "garbage", "security/node.key": "garbage",
 	} {
-		name := filepath.Join(n.dir, file)
+		name := filepath.Join(n.Dir, file)
 		err := errors.Join(os.Rename(name, name+".kept"), os.WriteFile(name, []byte(text), 0o600))
 		if got := run(t, n.args()...); got.code != 1 || !strings.Contains(got.stderr, "keyval rejoin") {
 			t.Errorf("%s: got %+v, want the advice to rejoin", file, got)
@@ -183,8 +183,8 @@ func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
 	leader := others(c.nodes, n)[0]
 	n.awaitPeers(leader)
 	kill9(n)
-	before := fileSizes(t, n.dir)
-	p := launch(t, c.dir, nil, "rejoin", "-yes", n.dir)
+	before := fileSizes(t, n.Dir)
+	p := launch(t, c.dir, nil, "rejoin", "-yes", n.Dir)
 	await(t, "the leader to step down", func() error {
 		if leader.mustStatus().Leader != nil {
 			return errors.New("it still leads")
@@ -192,7 +192,7 @@ func TestRejoinNeedsQuorumWithoutTheNode(t *testing.T) {
 		return nil
 	})
 	kill9(leader) // or the command would wait for an election
-	if code := p.Code(t); code != 1 || !strings.Contains(p.Stderr.String(), "keyval recover") || fileSizes(t, n.dir) != before {
+	if code := p.Code(t); code != 1 || !strings.Contains(p.Stderr.String(), "keyval recover") || fileSizes(t, n.Dir) != before {
 		t.Errorf("got exit code %d and %q, want 1, the advice to recover, and no change", code, p.Stderr.String())
 	}
 }
@@ -202,7 +202,7 @@ func TestRejoinAfterRecoveryElsewhere(t *testing.T) {
 	c := newCluster(t, "wal", fast...)
 	var addrs []string
 	for range 3 {
-		addrs = append(addrs, c.node().haddr)
+		addrs = append(addrs, c.node().HTTP)
 	}
 	c.flags = slices.Concat(c.flags, []string{"-bootstrap-expect=3", "-join", strings.Join(addrs, ",")})
 	c.begin(c.nodes...)
@@ -214,7 +214,7 @@ func TestRejoinAfterRecoveryElsewhere(t *testing.T) {
 	}
 	kill9(c.nodes...)
 	survivor, rest := c.nodes[2], c.nodes[:2]
-	succeedsIn(t, c.dir, "recover", survivor.dir)
+	succeedsIn(t, c.dir, "recover", survivor.Dir)
 	rest[0].refusesRejoin(1, "no leader can be reached", "-yes")
 	survivor.start()
 	rest[0].refusesRejoin(2, "may hold writes")
@@ -245,7 +245,7 @@ func TestSecuredNodeRejoins(t *testing.T) {
 	n.term()
 	hide(t, filepath.Join(n.security(), "node.key"))
 	n.rejoin()
-	back(n, "-join", first.haddr, "-join-token-file", filepath.Join(o.dir, "deleted"))
+	back(n, "-join", first.HTTP, "-join-token-file", filepath.Join(o.dir, "deleted"))
 
 	// Without its certificates it does, but only once.
 	n.awaitPeers(first)
@@ -258,8 +258,8 @@ func TestSecuredNodeRejoins(t *testing.T) {
 	// The founder has lost all its files, and its flags would found another secured cluster.
 	first.term()
 	first.vanish()
-	runIn(t, o.dir, "rejoin", "-join", n.haddr, first.dir).expect(t, 1, "-join-token-file")
-	first.rejoin("-join", n.haddr, "-join-token-file", o.join)
+	runIn(t, o.dir, "rejoin", "-join", n.HTTP, first.Dir).expect(t, 1, "-join-token-file")
+	first.rejoin("-join", n.HTTP, "-join-token-file", o.join)
 	back(first, "-secure")
 
 	// The founder was removed, and the CA replaced.
@@ -269,12 +269,12 @@ func TestSecuredNodeRejoins(t *testing.T) {
 	if err := os.WriteFile(root, []byte(o.root.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	succeedsIn(t, o.dir, "login", "-token-file", root, "https://"+n.haddr)
-	succeedsIn(t, o.dir, "members", "remove", first.id)
+	succeedsIn(t, o.dir, "login", "-token-file", root, "https://"+n.HTTP)
+	succeedsIn(t, o.dir, "members", "remove", first.ID)
 	first.Code(t)
 	o.members(o.nodes[1:]...)
 	await(t, "the rotation", func() error { // an election interrupts it
-		if got := runIn(t, o.dir, "cert", "rotate", "-endpoints", n.haddr, n.dir); got.code != 0 {
+		if got := runIn(t, o.dir, "cert", "rotate", "-endpoints", n.HTTP, n.Dir); got.code != 0 {
 			return fmt.Errorf("got %+v", got)
 		}
 		return nil
@@ -305,9 +305,9 @@ func TestRejoinWithEtcdFlags(t *testing.T) {
 	n.awaitAnswer(http.MethodPost, authEnable, "{}", http.StatusOK, "")
 	c.http.Transport = withToken{c.http.Transport, token}
 	n.awaitPeers(c.nodes[1:]...)
-	runIn(t, c.dir, "doctor", n.dir).expect(t, 2, "keyval login http://"+n.haddr)
+	runIn(t, c.dir, "doctor", n.Dir).expect(t, 2, "keyval login http://"+n.HTTP)
 	n.term()
-	if folder := n.rejoin(); !strings.HasPrefix(folder, filepath.Join(n.dir, "member")) {
+	if folder := n.rejoin(); !strings.HasPrefix(folder, filepath.Join(n.Dir, "member")) {
 		t.Errorf("got the folder %s, want one in member", folder)
 	}
 	n.start()
@@ -319,7 +319,7 @@ func TestRejoinWithEtcdFlags(t *testing.T) {
 	n = c.nodes[1]
 	n.awaitPeers(c.nodes[0], c.nodes[2])
 	n.term()
-	overwrite(t, n.dir, "member", "keyval", "log", "wal-meta.db")
+	overwrite(t, n.Dir, "member", "keyval", "log", "wal-meta.db")
 	n.env = append(n.env, "KEYVAL_AUTO_REJOIN=true")
 	n.start()
 	c.members(c.nodes...)
@@ -337,7 +337,7 @@ func TestAutoRejoin(t *testing.T) {
 		for _, n := range nodes {
 			n.awaitPeers(others(c.nodes, n)...)
 			n.term()
-			flipBit(t, filepath.Join(n.dir, "log"), value)
+			flipBit(t, filepath.Join(n.Dir, "log"), value)
 		}
 	}
 	exits := func(n *node, reason string, flags ...string) {
@@ -361,10 +361,10 @@ func TestAutoRejoin(t *testing.T) {
 	if !strings.Contains(saved.stdout, "1 key at revision 1") || !strings.Contains(saved.stderr, "is damaged") {
 		t.Errorf("got %+v, want the key from before the damage, and a warning", saved)
 	}
-	for _, args := range [][]string{{"doctor", n.dir}, {"doctor"}, {"purge", "-yes", "user1"}} {
+	for _, args := range [][]string{{"doctor", n.Dir}, {"doctor"}, {"purge", "-yes", "user1"}} {
 		await(t, args[0]+" to name the files, and only with the directory to advise deleting them", func() error {
-			got := runIn(t, c.dir, append(args, "-endpoints", n.haddr)...)
-			if said := got.stdout + got.stderr; !strings.Contains(said, "set-aside") || strings.Contains(said, "delete the folder") != slices.Contains(args, n.dir) {
+			got := runIn(t, c.dir, append(args, "-endpoints", n.HTTP)...)
+			if said := got.stdout + got.stderr; !strings.Contains(said, "set-aside") || strings.Contains(said, "delete the folder") != slices.Contains(args, n.Dir) {
 				return fmt.Errorf("got %+v", got)
 			}
 			return nil
@@ -374,14 +374,14 @@ func TestAutoRejoin(t *testing.T) {
 	damage("the second damaged value", n)
 	exits(n, "files were set aside before")
 
-	hide(t, filepath.Join(n.dir, "set-aside"))
-	succeedsIn(t, c.dir, "members", "remove", "-endpoints", c.leader().haddr, n.id)
+	hide(t, filepath.Join(n.Dir, "set-aside"))
+	succeedsIn(t, c.dir, "members", "remove", "-endpoints", c.leader().HTTP, n.ID)
 	exits(n, "it was removed from the cluster")
 
 	// The others' files may hold the only copies of a write.
 	rest[0].awaitPeers(rest[1])
 	kill9(rest...)
-	overwrite(t, rest[0].dir, "keyval.json")
+	overwrite(t, rest[0].Dir, "keyval.json")
 	if got := run(t, rest[0].args()...); got.code != 1 || !strings.Contains(got.stderr, "no leader can be reached") || rest[0].setAside() != nil {
 		t.Errorf("without a leader, got %+v and the folders %q", got, rest[0].setAside())
 	}
@@ -394,14 +394,14 @@ func TestReplacedNodeDoesNotRejoinByItself(t *testing.T) {
 	n := c.nodes[2]
 	n.awaitPeers(c.nodes[:2]...)
 	n.term()
-	if err := os.Rename(n.dir, n.dir+".old"); err != nil {
+	if err := os.Rename(n.Dir, n.Dir+".old"); err != nil {
 		t.Fatal(err)
 	}
-	n.start("-join", c.nodes[0].haddr)
+	n.start("-join", c.nodes[0].HTTP)
 	c.members(c.nodes...)
 	n.term()
-	n.dir += ".old"
-	overwrite(t, n.dir, "log", "guard.mark")
+	n.Dir += ".old"
+	overwrite(t, n.Dir, "log", "guard.mark")
 	if got := run(t, n.args("-auto-rejoin")...); got.code != 1 || !strings.Contains(got.stderr, "it was removed") || n.setAside() != nil {
 		t.Errorf("got %+v and the folders %q, want a refusal", got, n.setAside())
 	}
@@ -416,8 +416,8 @@ func TestRemovedVoterWithoutCertificateDoesNotRejoinByItself(t *testing.T) {
 	n.awaitAuthorityKey()
 	n.awaitPeers(o.nodes[:2]...)
 	n.term()
-	o.does(0, "removed", "members", "remove", n.id)
-	overwrite(t, n.dir, "log", "guard.mark")
+	o.does(0, "removed", "members", "remove", n.ID)
+	overwrite(t, n.Dir, "log", "guard.mark")
 	hide(t, filepath.Join(n.security(), "node.crt"))
 	if got := run(t, n.args("-auto-rejoin")...); got.code != 1 || !strings.Contains(got.stderr, "cannot confirm") || n.setAside() != nil {
 		t.Errorf("got %+v and the folders %q, want a refusal", got, n.setAside())
@@ -425,7 +425,7 @@ func TestRemovedVoterWithoutCertificateDoesNotRejoinByItself(t *testing.T) {
 }
 
 func (n *node) setAside() []string {
-	folders, _ := filepath.Glob(filepath.Join(n.dir, "set-aside", "*")) // the pattern is valid
+	folders, _ := filepath.Glob(filepath.Join(n.Dir, "set-aside", "*")) // the pattern is valid
 	return folders
 }
 
@@ -444,8 +444,8 @@ func TestRecoveryOnEveryNode(t *testing.T) {
 			kill9(c.nodes...)
 			var addrs []string
 			for _, n := range c.nodes {
-				succeedsIn(t, c.dir, "recover", n.dir)
-				addrs = append(addrs, n.haddr)
+				succeedsIn(t, c.dir, "recover", n.Dir)
+				addrs = append(addrs, n.HTTP)
 			}
 			c.flags = slices.Concat(c.flags, []string{"-join", strings.Join(addrs, ",")})
 			c.begin(c.nodes[:2]...)
@@ -460,11 +460,11 @@ func TestRecoveryOnEveryNode(t *testing.T) {
 			c.begin(c.nodes[2]) // it gives way to one that already serves
 			for _, n := range others(c.nodes, kept) {
 				if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "were both recovered") {
-					t.Fatalf("%s exited with %d:\n%s", n.id, code, n.Tail())
+					t.Fatalf("%s exited with %d:\n%s", n.ID, code, n.Tail())
 				}
 			}
 			for _, n := range others(c.nodes, kept) {
-				n.rejoin("-yes", "-join", kept.haddr)
+				n.rejoin("-yes", "-join", kept.HTTP)
 				n.start()
 			}
 			c.members(c.nodes...)
@@ -483,7 +483,7 @@ func TestSecuredNodeWithDamagedSnapshotRejoinsByItself(t *testing.T) {
 	acked := w.stop()
 	n.awaitPeers(o.nodes[1:]...)
 	n.term()
-	states, _ := filepath.Glob(filepath.Join(n.dir, "snapshots", "*", "state.bin")) // the pattern is valid
+	states, _ := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*", "state.bin")) // the pattern is valid
 	for _, name := range states {
 		overwrite(t, name)
 	}
@@ -512,12 +512,12 @@ func TestSecuredNonvoterRejoins(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1, fast...)
 	first := o.nodes[0]
-	n := o.node("-nonvoter", "-join", first.haddr, "-join-token-file", o.join)
+	n := o.node("-nonvoter", "-join", first.HTTP, "-join-token-file", o.join)
 	n.start()
 	first.put("user1", "batman")
 	n.awaitPeers(first)
 	n.term()
-	runIn(t, o.dir, "rejoin", n.dir).expect(t, 0, "needs a valid join token")
+	runIn(t, o.dir, "rejoin", n.Dir).expect(t, 0, "needs a valid join token")
 
 	// A token that was saved, and has become invalid since, does not hide the one in the flags.
 	n.rejoin("-join-token-file", o.join)
@@ -544,16 +544,16 @@ func TestRecoveryFromDataThatWasSetAside(t *testing.T) {
 	n.term()
 	folder := n.rejoin()
 	kill9(o.nodes[1:]...)
-	runIn(t, o.dir, "log", "backup", "-file", "saved", n.dir).expect(t, 1, folder)
-	runIn(t, o.dir, "recover", n.dir).expect(t, 1, "keyval recover "+folder)
-	runIn(t, o.dir, "rejoin", n.dir).expect(t, 1, "keyval recover "+folder)
+	runIn(t, o.dir, "log", "backup", "-file", "saved", n.Dir).expect(t, 1, folder)
+	runIn(t, o.dir, "recover", n.Dir).expect(t, 1, "keyval recover "+folder)
+	runIn(t, o.dir, "rejoin", n.Dir).expect(t, 1, "keyval recover "+folder)
 	runIn(t, o.dir, "rejoin", folder).expect(t, 1, "files that were set aside")
-	if got := succeedsIn(t, o.dir, "log", "verify", n.dir); !strings.Contains(got.stdout, folder) {
+	if got := succeedsIn(t, o.dir, "log", "verify", n.Dir); !strings.Contains(got.stdout, folder) {
 		t.Errorf("log verify: got %+v, want the folder", got)
 	}
 	keeps := func(why string) {
 		t.Helper()
-		got := runIn(t, o.dir, "doctor", n.dir)
+		got := runIn(t, o.dir, "doctor", n.Dir)
 		if !strings.Contains(got.stdout, why) || strings.Contains(got.stdout, "then delete") || strings.Contains(got.stdout, "separate disk") {
 			t.Errorf("doctor: got %+v, want %q, no advice to delete, and nothing about the log's disk", got, why)
 		}
@@ -561,9 +561,9 @@ func TestRecoveryFromDataThatWasSetAside(t *testing.T) {
 	keeps("the only copy")
 	succeedsIn(t, o.dir, "recover", folder)
 	keeps("move the folder out of set-aside")
-	overwrite(t, n.dir, "rejoin.json")
+	overwrite(t, n.Dir, "rejoin.json")
 	keeps("was interrupted")
-	n.dir = folder
+	n.Dir = folder
 	n.start()
 	o.awaitKey("user1", "batman", n)
 }

@@ -18,7 +18,7 @@ func TestRemovedNodesExit(t *testing.T) {
 		gone.expectRemoved(t)
 		rest := others(c.nodes, gone)
 		c.members(rest...)
-		for _, joins := range [][]string{nil, {"-join", asked.haddr}} {
+		for _, joins := range [][]string{nil, {"-join", asked.HTTP}} {
 			if err := gone.launch(joins...); err != nil {
 				t.Fatal(err)
 			}
@@ -46,7 +46,7 @@ func TestForcedRemoval(t *testing.T) {
 	leader := c.leader()
 	away, gone := others(c.nodes, leader)[0], others(c.nodes, leader)[1]
 	kill9(away)
-	a := leader.askRemoval(gone.id, "?force=true")
+	a := leader.askRemoval(gone.ID, "?force=true")
 	if a.is(http.StatusOK, "") != nil && a.is(http.StatusGatewayTimeout, "outcome_unknown") != nil {
 		t.Errorf("forced removal: %v", a)
 	}
@@ -58,14 +58,14 @@ func TestForcedRemoval(t *testing.T) {
 	leader.put("user2", "robin")
 	c.awaitKey("user2", "robin", leader, away)
 
-	if err := leader.askRemoval(leader.id, "?force=perhaps").is(http.StatusBadRequest, "invalid_parameter"); err != nil {
+	if err := leader.askRemoval(leader.ID, "?force=perhaps").is(http.StatusBadRequest, "invalid_parameter"); err != nil {
 		t.Error(err)
 	}
 	last := c.leader()
 	removed := others([]*node{leader, away}, last)[0]
 	last.remove(removed, "")
 	removed.expectRemoved(t)
-	if err := last.askRemoval(last.id, "?force=true").is(http.StatusConflict, "last_voter"); err != nil {
+	if err := last.askRemoval(last.ID, "?force=true").is(http.StatusConflict, "last_voter"); err != nil {
 		t.Error(err)
 	}
 	last.put("user3", "alfred")

@@ -55,14 +55,14 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 	small.awaitReady()
 	leader := c.leader()
 	leader.put("precious", "data")
-	refusal := small.id + " is limited to 48 MiB; nothing was changed"
+	refusal := small.ID + " is limited to 48 MiB; nothing was changed"
 	c.expectNote(1, refusal, "restore", "-dry-run", file)
 	c.expectNote(1, refusal, "restore", file)
 
 	source := startCluster(t, "wal", 1)
 	source.keyval("restore", file)
 	for _, mode := range []string{"-dry-run", "-yes"} {
-		c.expectNote(1, refusal, "import", "-from-etcd", "http://"+source.nodes[0].haddr, "-replace", mode)
+		c.expectNote(1, refusal, "import", "-from-etcd", "http://"+source.nodes[0].HTTP, "-replace", mode)
 	}
 
 	backup, err := os.ReadFile(file)
@@ -77,7 +77,7 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 		{http.MethodPut, "?offset=0", backup, http.StatusOK},
 		{http.MethodPost, "", fmt.Appendf(nil, `{"size":%d}`, len(backup)), http.StatusUnprocessableEntity},
 	} {
-		r, err := http.NewRequestWithContext(t.Context(), step.method, "http://"+small.haddr+"/restore/7"+step.query, bytes.NewReader(step.body))
+		r, err := http.NewRequestWithContext(t.Context(), step.method, "http://"+small.HTTP+"/restore/7"+step.query, bytes.NewReader(step.body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +100,7 @@ func TestRestoreMustFitEveryMember(t *testing.T) {
 	volatile.expectNote(1, "as much again for its log and snapshots", "restore", "-dry-run", file)
 
 	kill9(small)
-	c.expectNote(0, "warning: "+small.id+" did not report its memory limit", "restore", file)
+	c.expectNote(0, "warning: "+small.ID+" did not report its memory limit", "restore", file)
 }
 
 // Neither the cluster's held history nor the backup's blocks a restore, but its keys do.
@@ -190,22 +190,22 @@ func TestLogBackupBeforeARestore(t *testing.T) {
 	c.keyval("restore", "-no-save", large)
 	kill9(n)
 	// Without its timeline, the node looks as if it had died while applying the restore.
-	if err := os.RemoveAll(filepath.Join(n.dir, "timeline")); err != nil {
+	if err := os.RemoveAll(filepath.Join(n.Dir, "timeline")); err != nil {
 		t.Fatal(err)
 	}
 	withLittle := func(args ...string) result {
 		p := launch(t, c.dir, []string{"HOME=" + c.dir, smallMemory}, args...)
 		return p.result(t)
 	}
-	whole := runIn(t, c.dir, "log", "backup", "-file", "whole", n.dir)
+	whole := runIn(t, c.dir, "log", "backup", "-file", "whole", n.Dir)
 	until := regexp.MustCompile(`add -until (\d+)`).FindStringSubmatch(whole.stdout)
 	if !strings.Contains(whole.stdout, "48 keys") || until == nil {
 		t.Fatalf("with enough memory: got %+v, want the restored keys, and how to get the earlier ones", whole)
 	}
-	withLittle("recover", n.dir).expect(t, 1, "keyval log backup -until "+until[1])
+	withLittle("recover", n.Dir).expect(t, 1, "keyval log backup -until "+until[1])
 	for _, got := range []result{
-		runIn(t, c.dir, "log", "backup", "-until", until[1], "-file", "asked", n.dir),
-		withLittle("log", "backup", "-file", "forced", n.dir),
+		runIn(t, c.dir, "log", "backup", "-until", until[1], "-file", "asked", n.Dir),
+		withLittle("log", "backup", "-file", "forced", n.Dir),
 	} {
 		if got.code != 0 || !strings.Contains(got.stdout, "1 key at revision 1") {
 			t.Errorf("got %+v, want the key from before the restore", got)

@@ -30,7 +30,7 @@ func eachWriteIsOneRevision(t *testing.T, c *cluster) {
 			a := n.ask(call.method, call.path, call.body)
 			revision++
 			if got := a.header.Get("Keyval-Revision"); a.status != http.StatusOK || got != strconv.FormatUint(revision, 10) {
-				t.Errorf("%s %s %s at %s: %v at revision %s, want %d", call.method, call.path, call.body, n.id, a, got, revision)
+				t.Errorf("%s %s %s at %s: %v at revision %s, want %d", call.method, call.path, call.body, n.ID, a, got, revision)
 			}
 		}
 		a := n.ask(http.MethodDelete, "/key/a", "")
@@ -79,7 +79,7 @@ func badRequestsChangeNothing(t *testing.T, c *cluster) {
 			{"GET", "/", "", 404, "not_found"},
 		} {
 			if err := n.askUnread(tt.method, tt.path, tt.body).is(tt.status, tt.code); err != nil {
-				t.Errorf("%s %s %.40s at %s: %v", tt.method, tt.path, tt.body, n.id, err)
+				t.Errorf("%s %s %.40s at %s: %v", tt.method, tt.path, tt.body, n.ID, err)
 			}
 		}
 	}

@@ -88,13 +88,13 @@ func TestRestartAfterSecureOff(t *testing.T) {
 			o := startOwn(t, size, fast...)
 			first, n, home := o.nodes[0], o.nodes[size-1], t.TempDir()
 			first.put("user1", "batman")
-			succeedsIn(t, home, "login", "-token-file", own.Folder(first.security()).RootToken(), "https://"+first.haddr)
+			succeedsIn(t, home, "login", "-token-file", own.Folder(first.security()).RootToken(), "https://"+first.HTTP)
 			succeedsIn(t, home, "secure", "-off")
 			kill9(n)
 			n.refusesToStart(2, []string{"start the node without -secure"}, "-secure")
 			for _, file := range []string{o.join, "deleted.token"} {
-				n.start("-join", "https://"+first.haddr, "-join-token-file", file)
-				succeedsIn(t, t.TempDir(), "get", "-consistency=linearizable", "-endpoints", "http://"+n.haddr, "user1")
+				n.start("-join", "https://"+first.HTTP, "-join-token-file", file)
+				succeedsIn(t, t.TempDir(), "get", "-consistency=linearizable", "-endpoints", "http://"+n.HTTP, "user1")
 				kill9(n)
 			}
 		})
@@ -118,7 +118,7 @@ func TestMemberWithoutCertificatesNamesRemedy(t *testing.T) {
 	n.awaitProgress()
 	kill9(n)
 	restore := hide(t, n.security())
-	for _, flag := range []string{"-secure", "-join-token-file=" + o.join, "-join-token-file=deleted.token", "-join=" + o.nodes[0].haddr} {
+	for _, flag := range []string{"-secure", "-join-token-file=" + o.join, "-join-token-file=deleted.token", "-join=" + o.nodes[0].HTTP} {
 		n.refusesToStart(1, []string{"belongs to a secured cluster", "restore " + n.security()}, flag)
 	}
 	restore()
@@ -132,7 +132,7 @@ func TestMemberWithoutCertificatesNamesRemedy(t *testing.T) {
 // awaitProgress waits until the node's log says that its cluster is encrypted.
 func (n *node) awaitProgress() {
 	n.c.t.Helper()
-	await(n.c.t, "the encryption step at "+n.id, func() error {
+	await(n.c.t, "the encryption step at "+n.ID, func() error {
 		_, err := os.Stat(filepath.Join(n.security(), "progress"))
 		return err
 	})
@@ -146,7 +146,7 @@ func TestRestartedNodeWithholdsReasons(t *testing.T) {
 	metrics := freeAddr(t)
 	n := s.node(t, "-metrics-addr", metrics)
 	n.start()
-	other := s.node(t, "-join", n.haddr)
+	other := s.node(t, "-join", n.HTTP)
 	other.start()
 	s.members(n, other)
 	for _, r := range [][3]string{
@@ -171,7 +171,7 @@ func TestRestartedNodeWithholdsReasons(t *testing.T) {
 	}
 	// The first request of each run finds the rules unread.
 	for url, c := range map[string]*http.Client{
-		"http://" + n.haddr + "/readyz": s.http,
+		"http://" + n.HTTP + "/readyz":  s.http,
 		"http://" + metrics + "/readyz": http.DefaultClient,
 		"http://" + metrics + "/health": http.DefaultClient,
 	} {
@@ -181,7 +181,7 @@ func TestRestartedNodeWithholdsReasons(t *testing.T) {
 			t.Errorf("%s: got %s, want no reason", url, got)
 		}
 	}
-	if got := body(s.http, "http://root:correct%20horse@"+n.haddr+"/readyz"); !strings.Contains(got, "leader") {
+	if got := body(s.http, "http://root:correct%20horse@"+n.HTTP+"/readyz"); !strings.Contains(got, "leader") {
 		t.Errorf("a user got %s, want the reason", got)
 	}
 }

@@ -30,7 +30,7 @@ func TestRotationKeepsOtherClusters(t *testing.T) {
 	nightly := func(now string, env ...string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "sh", "../../../../deploy/package/backup.sh", backups, "1")
-		cmd.Env = append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "NOW=" + now, "KEYVAL_ENDPOINTS=" + n.haddr}, env...)
+		cmd.Env = append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + c.dir, "NOW=" + now, "KEYVAL_ENDPOINTS=" + n.HTTP}, env...)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
@@ -45,7 +45,7 @@ func TestRotationKeepsOtherClusters(t *testing.T) {
 	kill9(n)
 	n.wipe()
 	n.start()
-	run(t, "backup", "-endpoints", n.haddr, filepath.Join(backups, "keyval-before-restore-1.backup"))
+	run(t, "backup", "-endpoints", n.HTTP, filepath.Join(backups, "keyval-before-restore-1.backup"))
 	nightly("2") // must not overwrite the file with that time
 	nightly("3", encrypted)
 	if out, want := nightly("4", encrypted), "keeping 2 backups of another cluster, "+lost; !strings.Contains(out, want) {
@@ -68,7 +68,7 @@ func TestRotationKeepsLaterBackups(t *testing.T) {
 	c := startCluster(t, "", 1)
 	for _, day := range []string{"1", "2", "3", "4", "5"} {
 		c.nodes[0].put("day", day)
-		succeedsIn(t, c.dir, "backup", "-endpoints", c.nodes[0].haddr, "keyval-"+day+".backup")
+		succeedsIn(t, c.dir, "backup", "-endpoints", c.nodes[0].HTTP, "keyval-"+day+".backup")
 	}
 	got := succeedsIn(t, c.dir, "backup", "prune", "-keep=2", "keyval-3.backup")
 	left, err := filepath.Glob(filepath.Join(c.dir, "keyval-*.backup"))

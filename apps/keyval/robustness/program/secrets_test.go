@@ -25,8 +25,8 @@ func (o *ownCluster) saveNewSecret() {
 // awaitReason waits until keyval ready, run in home, fails with want.
 func (n *node) awaitReason(home, want string) {
 	n.c.t.Helper()
-	await(n.c.t, "the reason of "+n.id, func() error {
-		if got := runIn(n.c.t, home, "ready", "-haddr", n.haddr); got.code != 1 || !strings.Contains(got.stderr, want) {
+	await(n.c.t, "the reason of "+n.ID, func() error {
+		if got := runIn(n.c.t, home, "ready", "-haddr", n.HTTP); got.code != 1 || !strings.Contains(got.stderr, want) {
 			return fmt.Errorf("got %+v, want exit code 1 and %q", got, want)
 		}
 		return nil
@@ -43,7 +43,7 @@ func TestWrongSecretIsCorrected(t *testing.T) {
 	}
 	o.saveNewSecret()
 	founder, other := o.node(), o.node()
-	together := []string{"-bootstrap-expect=2", "-join", founder.haddr + "," + other.haddr, "-join-token-file"}
+	together := []string{"-bootstrap-expect=2", "-join", founder.HTTP + "," + other.HTTP, "-join-token-file"}
 	founder.flags, other.flags = together, together
 	for n, file := range map[*node]string{founder: wrong, other: o.join} {
 		if err := n.launch(file); err != nil {
@@ -80,13 +80,13 @@ func TestRevokedSecretIsReplacedByToken(t *testing.T) {
 	first.start("-join-token-file", o.join)
 	o.login(first)
 	await(t, "the rotation", func() error {
-		if got := run(t, "cert", "rotate", "-endpoints", first.haddr, first.dir); got.code != 0 {
+		if got := run(t, "cert", "rotate", "-endpoints", first.HTTP, first.Dir); got.code != 0 {
 			return fmt.Errorf("got %+v", got)
 		}
 		return nil
 	})
 	o.login(first)
-	late := o.node("-join", first.haddr, "-join-token-file", o.join)
+	late := o.node("-join", first.HTTP, "-join-token-file", o.join)
 	if err := late.tryStart(); err == nil || !strings.Contains(late.Stderr.String(), "create a token with keyval token join") {
 		t.Fatalf("with the revoked secret: got %v and %s", err, late.Stderr.String())
 	}
@@ -102,11 +102,11 @@ func TestReasonsWithoutQuorum(t *testing.T) {
 	survivor := o.node("-join-token-file", o.join)
 	survivor.start()
 	o.login(survivor)
-	lost := o.node("-join-token-file", o.join, "-join", survivor.haddr)
+	lost := o.node("-join-token-file", o.join, "-join", survivor.HTTP)
 	lost.start()
 	o.members(o.nodes...)
 	home := t.TempDir()
-	if got := runIn(t, home, "login", "-token-file", own.Folder(survivor.security()).RootToken(), "https://"+survivor.haddr); got.code != 0 {
+	if got := runIn(t, home, "login", "-token-file", own.Folder(survivor.security()).RootToken(), "https://"+survivor.HTTP); got.code != 0 {
 		t.Fatalf("log in: %+v", got)
 	}
 	kill9(lost)
@@ -120,7 +120,7 @@ func TestReasonsWithoutQuorum(t *testing.T) {
 
 	// The node that is down comes first, and must not hide the survivor's answer.
 	for _, flags := range [][]string{{"-bootstrap-expect=3"}, nil} {
-		empty := o.node("-join-token-file", o.join, "-join", lost.haddr+","+survivor.haddr)
+		empty := o.node("-join-token-file", o.join, "-join", lost.HTTP+","+survivor.HTTP)
 		if err := empty.launch(flags...); err != nil {
 			t.Fatal(err)
 		}
@@ -137,7 +137,7 @@ func TestEarlyReplacementsJoinRecoveredCluster(t *testing.T) {
 	survivor := o.node("-join-token-file", o.join)
 	survivor.start()
 	o.login(survivor)
-	waits := o.node("-join-token-file", o.join, "-join", survivor.haddr)
+	waits := o.node("-join-token-file", o.join, "-join", survivor.HTTP)
 	waits.start()
 	o.members(o.nodes...)
 	survivor.put("user1", "batman")
@@ -145,7 +145,7 @@ func TestEarlyReplacementsJoinRecoveredCluster(t *testing.T) {
 	waits.wipe()
 	restarts := o.node()
 	for _, n := range []*node{waits, restarts} {
-		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=3", "-join", survivor.haddr + "," + waits.haddr + "," + restarts.haddr}
+		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=3", "-join", survivor.HTTP + "," + waits.HTTP + "," + restarts.HTTP}
 		if err := n.launch(); err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +158,7 @@ func TestEarlyReplacementsJoinRecoveredCluster(t *testing.T) {
 	waits.awaitReason(home, "connection refused") // and not the other replacement's reason
 	kill9(restarts)
 
-	if got := run(t, "recover", survivor.dir); got.code != 0 {
+	if got := run(t, "recover", survivor.Dir); got.code != 0 {
 		t.Fatalf("recover: %+v", got)
 	}
 	survivor.start()

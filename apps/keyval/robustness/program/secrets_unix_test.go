@@ -41,10 +41,10 @@ func (o *ownCluster) secrets() secrets {
 	for _, n := range o.nodes {
 		keys, err := filepath.Glob(filepath.Join(n.security(), "*.key"))
 		if err != nil || len(keys) == 0 {
-			o.t.Fatalf("%s has the keys %v, %v", n.id, keys, err)
+			o.t.Fatalf("%s has the keys %v, %v", n.ID, keys, err)
 		}
 		for _, key := range keys {
-			all[strings.Split(readFile(o.t, key), "\n")[1]] = "the private key " + filepath.Base(key) + " of " + n.id
+			all[strings.Split(readFile(o.t, key), "\n")[1]] = "the private key " + filepath.Base(key) + " of " + n.ID
 		}
 	}
 	return all
@@ -81,17 +81,17 @@ func TestSecretsAreNowhere(t *testing.T) {
 
 	for _, n := range o.nodes {
 		for _, arg := range n.Cmd.Args {
-			all.lookIn(t, "the command line of "+n.id, arg)
+			all.lookIn(t, "the command line of "+n.ID, arg)
 		}
 		if err := n.Cmd.Process.Signal(syscall.SIGQUIT); err != nil { // it exits with the stacks of all goroutines
 			t.Fatal(err)
 		}
 		n.Code(t)
 		if !strings.Contains(n.Stderr.String(), "goroutine ") || !strings.Contains(n.Stderr.String(), `"event":"login_failed"`) {
-			t.Errorf("%s logged neither a stack nor who failed to log in", n.id)
+			t.Errorf("%s logged neither a stack nor who failed to log in", n.ID)
 		}
-		all.lookIn(t, "the output of "+n.id, n.Printed())
-		err := filepath.WalkDir(n.dir, func(path string, d fs.DirEntry, err error) error {
+		all.lookIn(t, "the output of "+n.ID, n.Printed())
+		err := filepath.WalkDir(n.Dir, func(path string, d fs.DirEntry, err error) error {
 			if d.IsDir() && path == n.security() {
 				return filepath.SkipDir
 			}
@@ -184,14 +184,14 @@ func (o *ownCluster) say(by *http.Client, n *node, method, target string, header
 	o.t.Helper()
 	ctx, cancel := context.WithTimeout(o.t.Context(), patience)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, method, "https://"+n.haddr+target, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, "https://"+n.HTTP+target, strings.NewReader(body))
 	if err != nil {
 		o.t.Fatal(err)
 	}
 	r.Header = header
 	resp, err := by.Do(r)
 	if err != nil {
-		o.t.Fatalf("%s %s at %s: %v", method, target, n.id, err)
+		o.t.Fatalf("%s %s at %s: %v", method, target, n.ID, err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // read-only
 	said := fmt.Sprint(resp.Status, resp.Header)
@@ -200,7 +200,7 @@ func (o *ownCluster) say(by *http.Client, n *node, method, target string, header
 	}
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
-		o.t.Fatalf("%s %s at %s: %v", method, target, n.id, err)
+		o.t.Fatalf("%s %s at %s: %v", method, target, n.ID, err)
 	}
 	return said + string(text)
 }
@@ -219,7 +219,7 @@ func (o *ownCluster) everyCommand(all secrets, password, wrong string) {
 	}
 	right, bad, root := file("right", password), file("wrong", wrong), file("root", o.root.String())
 	garbled := file("garbled", o.root.String()+"\n"+wrong)
-	at := "https://" + o.nodes[0].haddr
+	at := "https://" + o.nodes[0].HTTP
 	for _, c := range []struct {
 		args []string
 		code int
@@ -237,8 +237,8 @@ func (o *ownCluster) everyCommand(all secrets, password, wrong string) {
 		{[]string{"user", "get", "-o=json", "carl"}, 0},
 		{[]string{"token", "list", "-o=json"}, 0},
 		{[]string{"status", "-all", "-o=json"}, 0},
-		{[]string{"-haddr", freeAddr(t), "-raddr", freeAddr(t), "-join", o.nodes[0].haddr, "-join-token-file", garbled, "./data"}, 2},
-		{[]string{"-log-level=debug", "-haddr", freeAddr(t), "-raddr", freeAddr(t), "-join", o.nodes[0].haddr, "-join-token-file", root, "./data"}, 1},
+		{[]string{"-haddr", freeAddr(t), "-raddr", freeAddr(t), "-join", o.nodes[0].HTTP, "-join-token-file", garbled, "./data"}, 2},
+		{[]string{"-log-level=debug", "-haddr", freeAddr(t), "-raddr", freeAddr(t), "-join", o.nodes[0].HTTP, "-join-token-file", root, "./data"}, 1},
 		{[]string{"logout"}, 0},
 	} {
 		got := runIn(t, dir, c.args...)
@@ -248,7 +248,7 @@ func (o *ownCluster) everyCommand(all secrets, password, wrong string) {
 		all.lookIn(t, "what keyval "+c.args[0]+" prints", got.stdout+got.stderr)
 	}
 	for _, text := range []string{wrong, o.root.Secret, "x." + o.root.Secret} {
-		p := launch(t, dir, []string{"HOME=" + dir, "KEYVAL_JOIN_TOKEN=" + text}, "-join", o.nodes[0].haddr, "./data")
+		p := launch(t, dir, []string{"HOME=" + dir, "KEYVAL_JOIN_TOKEN=" + text}, "-join", o.nodes[0].HTTP, "./data")
 		if code := p.Code(t); code != 2 {
 			t.Errorf("a garbled token in the environment gives exit code %d", code)
 		}

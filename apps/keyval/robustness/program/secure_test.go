@@ -56,12 +56,12 @@ func (o *ownCluster) login(n *node) {
 	}
 }
 
-func (n *node) security() string { return filepath.Join(n.dir, "security") }
+func (n *node) security() string { return filepath.Join(n.Dir, "security") }
 
 // awaitAuthorityKey waits until the node, a voter, can issue certificates.
 func (n *node) awaitAuthorityKey() {
 	n.c.t.Helper()
-	await(n.c.t, "the authority's key at "+n.id, func() error {
+	await(n.c.t, "the authority's key at "+n.ID, func() error {
 		_, err := os.Stat(filepath.Join(n.security(), "ca.key"))
 		return err
 	})
@@ -97,7 +97,7 @@ func startOwn(t *testing.T, n int, flags ...string) *ownCluster {
 	o.login(first)
 	o.admit(first, 0)
 	for range n - 1 {
-		o.node().start("-join", first.haddr, "-join-token-file", o.join)
+		o.node().start("-join", first.HTTP, "-join-token-file", o.join)
 	}
 	o.members(o.nodes...)
 	return o
@@ -110,10 +110,10 @@ func TestFounderIsLostAfterJoin(t *testing.T) {
 	kill9(o.nodes[0])
 	for _, n := range o.nodes[1:] {
 		if _, err := os.Stat(filepath.Join(n.security(), "ca.key")); err != nil {
-			t.Fatalf("%s is ready without the CA key: %v", n.id, err)
+			t.Fatalf("%s is ready without the CA key: %v", n.ID, err)
 		}
 	}
-	o.node().start("-join", o.nodes[1].haddr, "-join-token-file", o.join)
+	o.node().start("-join", o.nodes[1].HTTP, "-join-token-file", o.join)
 }
 
 func TestSecuredCluster(t *testing.T) {
@@ -128,7 +128,7 @@ func TestSecuredCluster(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			} else if info.Mode().Perm() != 0o600 {
-				t.Errorf("%s of %s has the mode %v, want 0600", name, n.id, info.Mode())
+				t.Errorf("%s of %s has the mode %v, want 0600", name, n.ID, info.Mode())
 			}
 		}
 	}
@@ -137,22 +137,22 @@ func TestSecuredCluster(t *testing.T) {
 	for _, n := range o.nodes {
 		stranger := &http.Client{Transport: &http.Transport{TLSClientConfig: o.root.TLS()}, Timeout: patience}
 		for path, want := range map[string]int{"/key/user1": 401, "/cluster": 401, "/healthz": 200, "/readyz": 200} {
-			resp, err := stranger.Get("https://" + n.haddr + path)
+			resp, err := stranger.Get("https://" + n.HTTP + path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if resp.StatusCode != want {
-				t.Errorf("%s at %s: got %d, want %d", path, n.id, resp.StatusCode, want)
+				t.Errorf("%s at %s: got %d, want %d", path, n.ID, resp.StatusCode, want)
 			}
 			_ = resp.Body.Close()
 		}
 		stranger.CloseIdleConnections()
-		resp, err := http.Get("http://" + n.haddr + "/key/user1")
+		resp, err := http.Get("http://" + n.HTTP + "/key/user1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if resp.StatusCode != http.StatusBadRequest {
-			t.Errorf("plain HTTP at %s: got %d, want 400", n.id, resp.StatusCode)
+			t.Errorf("plain HTTP at %s: got %d, want 400", n.ID, resp.StatusCode)
 		}
 		_ = resp.Body.Close()
 	}

@@ -103,7 +103,7 @@ func TestSecuredNodeRejectsInvalidCertificates(t *testing.T) {
 			conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &c.shown, nil }
 			by := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: patience}
 			defer by.CloseIdleConnections()
-			resp, err := by.Get("https://" + n.haddr + "/status")
+			resp, err := by.Get("https://" + n.HTTP + "/status")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -111,7 +111,7 @@ func TestSecuredNodeRejectsInvalidCertificates(t *testing.T) {
 			if in := resp.StatusCode == http.StatusOK; in != c.in || !in && resp.StatusCode != http.StatusUnauthorized {
 				t.Errorf("HTTP: got %d, want the certificate accepted: %t", resp.StatusCode, c.in)
 			}
-			conn, err := tls.Dial("tcp", n.raddr, conf)
+			conn, err := tls.Dial("tcp", n.Raft, conf)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -200,7 +200,7 @@ func TestNonvoterRenewsExpiredCertificate(t *testing.T) {
 			o.admit(voter, 0)
 			gone, n := o.node("-nonvoter"), o.node(append(flags, "-nonvoter")...)
 			for _, joining := range []*node{gone, n} {
-				joining.start("-join", voter.haddr, "-join-token-file", o.join)
+				joining.start("-join", voter.HTTP, "-join-token-file", o.join)
 			}
 			voter.put("user1", "batman")
 			o.awaitKey("user1", "batman", n)
@@ -209,12 +209,12 @@ func TestNonvoterRenewsExpiredCertificate(t *testing.T) {
 			}
 			kill9(o.nodes...)
 			n.expireCertificate(voter)
-			servePlainHTTP(t, gone.haddr)
+			servePlainHTTP(t, gone.HTTP)
 			if err := n.launch(); err != nil {
 				t.Fatal(err)
 			}
 			await(t, "a request to each member", func() error {
-				if log := n.Stderr.String(); !strings.Contains(log, "via="+gone.haddr) || !strings.Contains(log, "via="+voter.haddr) {
+				if log := n.Stderr.String(); !strings.Contains(log, "via="+gone.HTTP) || !strings.Contains(log, "via="+voter.HTTP) {
 					return errors.Join(n.Ended(), errors.New(log))
 				}
 				return nil
@@ -229,10 +229,10 @@ func TestNonvoterRenewsExpiredCertificate(t *testing.T) {
 			kill9(n)
 			n.expireCertificate(voter)
 			before := readFile(t, own.Folder(n.security()).Cert())
-			if a := voter.ask(http.MethodDelete, "/cluster/"+n.id, ""); a.status/100 != 2 {
+			if a := voter.ask(http.MethodDelete, "/cluster/"+n.ID, ""); a.status/100 != 2 {
 				t.Fatal(a)
 			}
-			got := runIn(t, filepath.Dir(n.dir), n.args()...)
+			got := runIn(t, filepath.Dir(n.Dir), n.args()...)
 			if !strings.Contains(got.stderr, "was removed") || readFile(t, own.Folder(n.security()).Cert()) != before {
 				t.Errorf("after its removal: got %+v, want that it says so and has no new certificate", got)
 			}
@@ -276,7 +276,7 @@ func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1)
 	leader, via := o.nodes[0], freeAddr(t)
-	relay(t, via, leader.haddr, 1)
+	relay(t, via, leader.HTTP, 1)
 	n := o.node()
 	if err := n.launch("-join", via, "-join-token-file", o.join); err != nil {
 		t.Fatal(err)
@@ -295,7 +295,7 @@ func TestJoinSurvivesCertificateExpiry(t *testing.T) {
 		}
 		return err
 	})
-	relay(t, via, leader.haddr, 1000)
+	relay(t, via, leader.HTTP, 1000)
 	if err := n.awaitServing(n.c.t); err != nil {
 		t.Fatal(err)
 	}
@@ -319,7 +319,7 @@ func TestLoneNodeReplacesItsKey(t *testing.T) {
 	conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &forged, nil }
 	by := &http.Client{Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true}, Timeout: patience}
 	await(t, "the refusal of another key", func() error {
-		resp, err := by.Get("https://" + n.haddr + "/status")
+		resp, err := by.Get("https://" + n.HTTP + "/status")
 		if err != nil {
 			return err
 		}
@@ -337,7 +337,7 @@ func TestLoneNodeReplacesItsKey(t *testing.T) {
 	}
 	n.start()
 	o.admit(n, 0)
-	o.node().start("-join", n.haddr, "-join-token-file", o.join)
+	o.node().start("-join", n.HTTP, "-join-token-file", o.join)
 	o.members(o.nodes...)
 }
 
@@ -346,7 +346,7 @@ func TestPendingJoinActsForNoUser(t *testing.T) {
 	t.Parallel()
 	o := startOwn(t, 1)
 	leader, n := o.nodes[0], o.node()
-	if err := n.launch("-raddr-adv", freeAddr(t), "-join", leader.haddr, "-join-token-file", o.join); err != nil {
+	if err := n.launch("-raddr-adv", freeAddr(t), "-join", leader.HTTP, "-join-token-file", o.join); err != nil {
 		t.Fatal(err)
 	}
 	await(t, "the admission", func() error {
@@ -359,7 +359,7 @@ func TestPendingJoinActsForNoUser(t *testing.T) {
 	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	run(t, "user", "passwd", "-password-file", password, "-endpoints", leader.haddr, "-ca", f.CA(), "-cert", f.Cert(), "-key", f.Key(), "root").
+	run(t, "user", "passwd", "-password-file", password, "-endpoints", leader.HTTP, "-ca", f.CA(), "-cert", f.Cert(), "-key", f.Key(), "root").
 		expect(t, 2, "keyval login")
 }
 
@@ -392,14 +392,14 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	away := o.follower()
 	kill9(away)
 	asked := others(o.nodes, away)[1]
-	rotate := []string{"cert", "rotate", "-endpoints", asked.haddr, asked.dir}
-	run(t, rotate...).expect(t, 1, away.id, "try again")
+	rotate := []string{"cert", "rotate", "-endpoints", asked.HTTP, asked.Dir}
+	run(t, rotate...).expect(t, 1, away.ID, "try again")
 	away.start()
 	o.members(o.nodes...)
 	// As a non-voter it needs a different certificate, and must not have the CA's key.
 	vote := func(votes bool) {
 		t.Helper()
-		if a := asked.ask(http.MethodPatch, "/cluster/"+away.id, fmt.Sprintf(`{"votes":%t}`, votes)); a.status != http.StatusOK {
+		if a := asked.ask(http.MethodPatch, "/cluster/"+away.ID, fmt.Sprintf(`{"votes":%t}`, votes)); a.status != http.StatusOK {
 			t.Fatal(a)
 		}
 	}
@@ -408,7 +408,7 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 		t.Fatalf("got %+v", got)
 	}
 	if _, err := os.Stat(filepath.Join(away.security(), "ca.key")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("%s does not vote, and has the authority's key: %v", away.id, err)
+		t.Errorf("%s does not vote, and has the authority's key: %v", away.ID, err)
 	}
 	vote(true)
 	w.awaitMore(t, 20)
@@ -416,13 +416,13 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	o.members(o.nodes...)
 	for _, n := range o.nodes {
 		if readFile(t, filepath.Join(n.security(), "ca.crt")) == before {
-			t.Errorf("%s trusts the old authority alone", n.id)
+			t.Errorf("%s trusts the old authority alone", n.ID)
 		}
 		known := x509.NewCertPool()
 		known.AppendCertsFromPEM([]byte(before))
-		conn, err := tls.Dial("tcp", n.haddr, &tls.Config{RootCAs: known})
+		conn, err := tls.Dial("tcp", n.HTTP, &tls.Config{RootCAs: known})
 		if err != nil {
-			t.Errorf("who knows the old authority does not reach %s: %v", n.id, err)
+			t.Errorf("who knows the old authority does not reach %s: %v", n.ID, err)
 			continue
 		}
 		_ = conn.Close()
@@ -431,7 +431,7 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	conf := &tls.Config{InsecureSkipVerify: true, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &former, nil }} // the test is about the server's check
 	by := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: patience}
 	defer by.CloseIdleConnections()
-	resp, err := by.Get("https://" + o.nodes[0].haddr + "/status")
+	resp, err := by.Get("https://" + o.nodes[0].HTTP + "/status")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -441,7 +441,7 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	}
 	o.login(o.nodes[0]) // the file names the new CA
 	o.admit(o.nodes[0], 0)
-	o.node().start("-join", asked.haddr, "-join-token-file", o.join)
+	o.node().start("-join", asked.HTTP, "-join-token-file", o.join)
 	kill9(o.nodes...)
 	o.flags = fast // for the election that follows
 	o.startAll(o.nodes...)
@@ -455,8 +455,8 @@ func TestAuthorityIsRotatedWithoutDowntime(t *testing.T) {
 	open := &http.Client{Timeout: patience}
 	defer open.CloseIdleConnections()
 	for _, n := range o.nodes {
-		await(t, "plain HTTP at "+n.id, func() error {
-			resp, err := open.Get("http://" + n.haddr + "/cluster")
+		await(t, "plain HTTP at "+n.ID, func() error {
+			resp, err := open.Get("http://" + n.HTTP + "/cluster")
 			if err != nil {
 				return err
 			}
@@ -479,6 +479,6 @@ func TestBootstrappedNodeRejoinsWithClusterToken(t *testing.T) {
 	o.admit(rest[0], 0)
 	kill9(lost)
 	lost.wipe()
-	lost.start("-bootstrap-expect=3", "-join", rest[0].haddr+","+rest[1].haddr+","+lost.haddr, "-join-token-file", o.join)
+	lost.start("-bootstrap-expect=3", "-join", rest[0].HTTP+","+rest[1].HTTP+","+lost.HTTP, "-join-token-file", o.join)
 	o.members(o.nodes...)
 }

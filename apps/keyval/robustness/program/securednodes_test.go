@@ -48,7 +48,7 @@ func expectKeptOut(t *testing.T, gone, at *node) {
 	}
 	with := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: patience}
 	defer with.CloseIdleConnections()
-	resp, err := with.Get("https://" + at.haddr + "/status")
+	resp, err := with.Get("https://" + at.HTTP + "/status")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func expectKeptOut(t *testing.T, gone, at *node) {
 	if resp.StatusCode != http.StatusGone {
 		t.Errorf("with the certificate of a removed node: got %d, want 410", resp.StatusCode)
 	}
-	conn, err := tls.Dial("tcp", at.raddr, conf)
+	conn, err := tls.Dial("tcp", at.Raft, conf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,13 +82,13 @@ func TestRejectsInvalidJoinTokens(t *testing.T) {
 		code       int
 		want       string
 	}{
-		"empty":                 {"\n", n.haddr, 2, "it is empty"},
-		"without a fingerprint": {good[53:], n.haddr, 2, "fingerprint is missing"},
-		"another's":             {good[:53] + "kv_9_abcdefghijklmnopqrstuvwxyz", n.haddr, 1, "create another with keyval token join"},
-		"late":                  {late, n.haddr, 1, "has expired"},
-		"for another cluster":   {good, other.nodes[0].haddr, 1, "not from the authority that the token is for"},
-		"an open cluster":       {good, plain.nodes[0].haddr, 1, "does not serve HTTPS"},
-		"root's":                {o.root.String(), n.haddr, 1, "is not a join token"},
+		"empty":                 {"\n", n.HTTP, 2, "it is empty"},
+		"without a fingerprint": {good[53:], n.HTTP, 2, "fingerprint is missing"},
+		"another's":             {good[:53] + "kv_9_abcdefghijklmnopqrstuvwxyz", n.HTTP, 1, "create another with keyval token join"},
+		"late":                  {late, n.HTTP, 1, "has expired"},
+		"for another cluster":   {good, other.nodes[0].HTTP, 1, "not from the authority that the token is for"},
+		"an open cluster":       {good, plain.nodes[0].HTTP, 1, "does not serve HTTPS"},
+		"root's":                {o.root.String(), n.HTTP, 1, "is not a join token"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "token")
@@ -121,7 +121,7 @@ func requestCertificate(t *testing.T, n *node, token string) answer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ask, err := http.NewRequest(http.MethodPost, "https://"+n.haddr+own.CertificatePath, bytes.NewReader(body))
+	ask, err := http.NewRequest(http.MethodPost, "https://"+n.HTTP+own.CertificatePath, bytes.NewReader(body))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,10 +148,10 @@ func TestJoinTokenFoundsNoCluster(t *testing.T) {
 	o := startOwn(t, 2)
 	member, n := o.nodes[1], o.node("-join-token-file", o.join)
 	words := []string{"cannot create a cluster", "-join"}
-	for _, flags := range [][]string{nil, {"-inmem"}, {"-secure"}, {"-bootstrap-expect=1"}, {"-join", n.haddr}} {
+	for _, flags := range [][]string{nil, {"-inmem"}, {"-secure"}, {"-bootstrap-expect=1"}, {"-join", n.HTTP}} {
 		n.refusesToStart(2, words, flags...)
 	}
-	if _, err := os.Stat(n.dir); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(n.Dir); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v, want no data directory", err)
 	}
 
@@ -162,7 +162,7 @@ func TestJoinTokenFoundsNoCluster(t *testing.T) {
 	n.awaitReason(o.dir, "waiting for a certificate")
 	kill9(n)
 	n.refusesToStart(2, words)
-	n.start("-join", o.nodes[0].haddr)
+	n.start("-join", o.nodes[0].HTTP)
 
 	member.term()
 	member.start("-join-token-file", o.join)
@@ -193,9 +193,9 @@ func TestNodesReportUselessJoinToken(t *testing.T) {
 
 	o.admit(o.nodes[0], 0)
 	late := o.node()
-	late.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
+	late.start("-join", o.nodes[0].HTTP, "-join-token-file", o.join)
 	await(t, "a rotation", func() error {
-		if got := run(t, "cert", "rotate", "-endpoints", o.nodes[0].haddr, o.nodes[0].dir); got.code != 0 {
+		if got := run(t, "cert", "rotate", "-endpoints", o.nodes[0].HTTP, o.nodes[0].Dir); got.code != 0 {
 			return fmt.Errorf("got %+v", got)
 		}
 		return nil
@@ -205,11 +205,11 @@ func TestNodesReportUselessJoinToken(t *testing.T) {
 
 	a, b := o.node(), o.node()
 	for _, n := range []*node{a, b} {
-		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=2", "-join=" + a.haddr + "," + b.haddr}
+		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=2", "-join=" + a.HTTP + "," + b.HTTP}
 	}
 	o.begin(a, b)
 	await(t, "the advice", func() error {
-		if got := run(t, "ready", "-haddr", a.haddr); !strings.Contains(got.stdout+got.stderr, "keyval token new") {
+		if got := run(t, "ready", "-haddr", a.HTTP); !strings.Contains(got.stdout+got.stderr, "keyval token new") {
 			return fmt.Errorf("got %+v", got)
 		}
 		return nil
@@ -226,7 +226,7 @@ func TestSecuredBootstrapWithSharedSecret(t *testing.T) {
 	o.save(token)
 	var all []string
 	for range 3 {
-		all = append(all, o.node().haddr)
+		all = append(all, o.node().HTTP)
 	}
 	for _, n := range o.nodes {
 		n.flags = []string{"-join-token-file", o.join, "-bootstrap-expect=3", "-join=" + strings.Join(all, ",")}
@@ -235,7 +235,7 @@ func TestSecuredBootstrapWithSharedSecret(t *testing.T) {
 	founder := ""
 	for _, n := range o.nodes {
 		if _, err := os.Stat(own.Folder(n.security()).RootToken()); err == nil {
-			founder += n.id
+			founder += n.ID
 			o.login(n)
 		}
 	}
@@ -246,7 +246,7 @@ func TestSecuredBootstrapWithSharedSecret(t *testing.T) {
 	o.nodes[1].put("user1", "batman")
 	lost := o.nodes[2]
 	kill9(lost)
-	if err := os.RemoveAll(lost.dir); err != nil {
+	if err := os.RemoveAll(lost.Dir); err != nil {
 		t.Fatal(err)
 	}
 	lost.start()
@@ -272,7 +272,7 @@ func TestSecuredOverGRPC(t *testing.T) {
 	}
 	o.admit(first, 0)
 	for range 2 {
-		o.node().start("-join", first.haddr, "-join-token-file", o.join)
+		o.node().start("-join", first.HTTP, "-join-token-file", o.join)
 	}
 	o.members(o.nodes...)
 	o.nodes[2].put("user1", "batman")
@@ -291,7 +291,7 @@ func TestSecuredNodesInMemory(t *testing.T) {
 	o := startOwn(t, 3, fast...)
 	n := o.node("-inmem")
 	for range 2 {
-		n.start("-join", o.nodes[0].haddr, "-join-token-file", o.join)
+		n.start("-join", o.nodes[0].HTTP, "-join-token-file", o.join)
 		o.members(o.nodes...)
 		kill9(n)
 	}
@@ -310,7 +310,7 @@ func TestKilledWhileItIsSecured(t *testing.T) {
 		first.put("user1", "batman")
 		o.admit(first, 0)
 		second := o.node()
-		flags := []string{"-join", first.haddr, "-join-token-file", o.join}
+		flags := []string{"-join", first.HTTP, "-join-token-file", o.join}
 		cutShort(t, second, after, flags...)
 		second.start(flags...)
 		o.members(o.nodes...)
@@ -336,12 +336,12 @@ func TestOpenDirectoryIsSecured(t *testing.T) {
 	f := openFixture(t, "d1b1f53", "single")
 	old := f.nodes[0]
 	n := o.node()
-	n.dir, n.id = old.dir, old.id
+	n.Dir, n.ID = old.Dir, old.ID
 	n.start("-secure")
 	o.login(n)
 	f.checkAnswers(n)
 	o.admit(n, 0)
-	o.node().start("-join", n.haddr, "-join-token-file", o.join)
+	o.node().start("-join", n.HTTP, "-join-token-file", o.join)
 	o.members(o.nodes...)
 	kill9(n)
 	n.start() // the setting is remembered
@@ -354,7 +354,7 @@ func TestSingleMemberCannotBeSecuredAlone(t *testing.T) {
 	c := startCluster(t, "", 2, fast...)
 	n := c.follower()
 	kill9(n)
-	got := runIn(t, filepath.Dir(n.dir), append([]string{"-secure"}, n.args()...)...)
+	got := runIn(t, filepath.Dir(n.Dir), append([]string{"-secure"}, n.args()...)...)
 	if got.code != 1 || !strings.Contains(got.stderr, "an open cluster of 2 nodes") {
 		t.Errorf("got %+v", got)
 	}
@@ -369,7 +369,7 @@ func TestSecuredNodeMoves(t *testing.T) {
 	moved := o.follower()
 	kill9(moved)
 	const to = "127.0.0.5"
-	moved.haddr, moved.raddr = strings.Replace(freeAddr(t), host, to, 1), strings.Replace(freeAddr(t), host, to, 1)
+	moved.HTTP, moved.Raft = strings.Replace(freeAddr(t), host, to, 1), strings.Replace(freeAddr(t), host, to, 1)
 	moved.start()
 	o.members(o.nodes...)
 	cert, err := own.Folder(moved.security()).Certificate()
@@ -391,15 +391,15 @@ func TestSecuredClusterIsRecovered(t *testing.T) {
 	left := o.nodes[0]
 	o.nodes[2].awaitAuthorityKey()
 	kill9(left)
-	runIn(t, o.dir, "recover", left.dir).expect(t, 1, "is not lost")
+	runIn(t, o.dir, "recover", left.Dir).expect(t, 1, "is not lost")
 	kill9(o.nodes...)
-	if got := runIn(t, o.dir, "recover", left.dir); got.code != 0 {
+	if got := runIn(t, o.dir, "recover", left.Dir); got.code != 0 {
 		t.Fatalf("got %+v", got)
 	}
 	left.start()
 	o.awaitKey("user1", "batman", left)
 	late := o.nodes[1]
-	if err := late.launch("-join", left.haddr); err != nil {
+	if err := late.launch("-join", left.HTTP); err != nil {
 		t.Fatal(err)
 	}
 	if code := late.Code(t); code != 0 || !strings.Contains(late.Stderr.String(), "this node was removed") {

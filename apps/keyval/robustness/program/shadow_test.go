@@ -20,7 +20,7 @@ var busyLog = []string{"-log-cache=0", "-snapshot-interval=50ms", "-snapshot-thr
 func (n *node) awaitShadow(what string, enough func(api.Shadow) bool) *api.Shadow {
 	n.c.t.Helper()
 	var last *api.Shadow
-	await(n.c.t, "the shadow log store of "+n.id+what, func() error {
+	await(n.c.t, "the shadow log store of "+n.ID+what, func() error {
 		s, err := n.status()
 		if err != nil {
 			return err
@@ -73,10 +73,10 @@ func TestShadowMatchesCorrectStore(t *testing.T) {
 		for _, n := range c.nodes {
 			s := n.settledShadow()
 			if !s.On || s.Differences != 0 || s.LogStore != name {
-				t.Errorf("%s: got %+v", n.id, *s)
+				t.Errorf("%s: got %+v", n.ID, *s)
 			}
 			if l := s.Latency["append"]; l.Primary.Count == 0 || l.Shadow.Count == 0 || l.Shadow.P99 < l.Shadow.P50 || l.Shadow.P50 == 0 {
-				t.Errorf("%s: got append latencies %+v", n.id, l)
+				t.Errorf("%s: got append latencies %+v", n.ID, l)
 			}
 		}
 
@@ -84,7 +84,7 @@ func TestShadowMatchesCorrectStore(t *testing.T) {
 		n := c.nodes[0]
 		c.flags = nil
 		kill9(n)
-		if err := os.RemoveAll(filepath.Join(n.dir, "shadow")); err != nil {
+		if err := os.RemoveAll(filepath.Join(n.Dir, "shadow")); err != nil {
 			t.Fatal(err)
 		}
 		n.start()
@@ -128,10 +128,10 @@ func TestShadowDetectsWrongData(t *testing.T) {
 	for _, n := range c.nodes {
 		s := n.settledShadow()
 		if !s.On || s.Differences == 0 || len(s.Examples) == 0 || !strings.Contains(s.Examples[0], "term") {
-			t.Errorf("%s: got %+v", n.id, *s)
+			t.Errorf("%s: got %+v", n.ID, *s)
 		}
 		if !strings.Contains(n.Stderr.String(), "the shadow log store differs") {
-			t.Errorf("%s logged nothing of it:\n%s", n.id, n.Tail())
+			t.Errorf("%s logged nothing of it:\n%s", n.ID, n.Tail())
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestShadowOpenFailureDoesNotAffectNode(t *testing.T) {
 	n := c.found()
 	n.put("user1", "batman")
 	kill9(n)
-	dir := filepath.Join(n.dir, "shadow")
+	dir := filepath.Join(n.Dir, "shadow")
 	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}

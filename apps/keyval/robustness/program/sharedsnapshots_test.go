@@ -34,17 +34,17 @@ func TestSnapshotsShareFiles(t *testing.T) {
 			n.put(key, "value")
 			acked[key] = "value"
 		}
-		lists, err := filepath.Glob(filepath.Join(n.dir, "snapshots", "*[0-9]", "*.part"))
+		lists, err := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*[0-9]", "*.part"))
 		if err == nil && len(lists) == 0 {
 			err = errors.New("there is none")
 		}
 		return err
 	})
 	kill9(n)
-	if got := succeeds(t, "verify", n.dir); !strings.Contains(got, "snapshot") {
+	if got := succeeds(t, "verify", n.Dir); !strings.Contains(got, "snapshot") {
 		t.Errorf("verify says %s", got)
 	}
-	if marker := readFile(t, filepath.Join(n.dir, "keyval.json")); !strings.Contains(marker, `"format": 3`) {
+	if marker := readFile(t, filepath.Join(n.Dir, "keyval.json")); !strings.Contains(marker, `"format": 3`) {
 		t.Errorf("got the marker %s, want format 3", marker)
 	}
 

@@ -41,17 +41,17 @@ func TestSnapshotOverSlowLink(t *testing.T) {
 			awaitSnapshots(2)
 
 			far := c.node()
-			link, err := slowlink.Listen(far.raddr, slowlink.Config{Delay: 20 * time.Millisecond, BytesPerSecond: 100_000})
+			link, err := slowlink.Listen(far.Raft, slowlink.Config{Delay: 20 * time.Millisecond, BytesPerSecond: 100_000})
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = link.Close() }) // its connections end with the nodes
-			if err := far.launch("-raddr-adv", link.Addr(), "-join", leader.haddr); err != nil {
+			if err := far.launch("-raddr-adv", link.Addr(), "-join", leader.HTTP); err != nil {
 				t.Fatal(err)
 			}
 			for command, want := range map[string]string{"members": "node1 is behind by ", "status": "node1 is behind by ", "doctor": "behind by "} {
 				await(t, "keyval "+command+" to report the progress", func() error {
-					if r := run(t, command, "-endpoints", leader.haddr); !strings.Contains(r.stdout, want) {
+					if r := run(t, command, "-endpoints", leader.HTTP); !strings.Contains(r.stdout, want) {
 						time.Sleep(time.Second / 2) // each try starts a process
 						return errors.New(r.stdout + r.stderr)
 					}

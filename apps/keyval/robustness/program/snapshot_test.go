@@ -46,7 +46,7 @@ func TestNewAndRestartedNodesCatchUpFromSnapshots(t *testing.T) {
 		c.startAll(c.nodes...)
 		for _, n := range c.nodes {
 			if !strings.Contains(n.Stderr.String(), "restored from snapshot") {
-				t.Errorf("%s did not start from a snapshot:\n%s", n.id, n.Tail())
+				t.Errorf("%s did not start from a snapshot:\n%s", n.ID, n.Tail())
 			}
 		}
 		c.awaitKeys(acked, c.nodes...)
@@ -57,8 +57,8 @@ func TestNewAndRestartedNodesCatchUpFromSnapshots(t *testing.T) {
 // awaitSnapshot waits until the node has a complete snapshot. An incomplete one has a different suffix.
 func awaitSnapshot(t *testing.T, n *node) {
 	t.Helper()
-	await(t, "a snapshot of "+n.id, func() error {
-		found, err := filepath.Glob(filepath.Join(n.dir, "snapshots", "*[0-9]", "meta.json"))
+	await(t, "a snapshot of "+n.ID, func() error {
+		found, err := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*[0-9]", "meta.json"))
 		if err == nil && len(found) == 0 {
 			err = fs.ErrNotExist
 		}
@@ -74,7 +74,7 @@ var logStart = regexp.MustCompile(`msg="compacting logs" from=raft from=(\d+)`)
 func awaitCut(t *testing.T, index uint64, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		await(t, "the log of "+n.id+" to be truncated", func() error {
+		await(t, "the log of "+n.ID+" to be truncated", func() error {
 			for _, match := range logStart.FindAllStringSubmatch(n.Stderr.String(), -1) {
 				if first, err := strconv.ParseUint(match[1], 10, 64); err != nil || first > index {
 					return err
@@ -89,7 +89,7 @@ func awaitCut(t *testing.T, index uint64, nodes ...*node) {
 // keys are visible.
 func (n *node) awaitInstalled() {
 	n.c.t.Helper()
-	await(n.c.t, n.id+" to be sent a snapshot", func() error {
+	await(n.c.t, n.ID+" to be sent a snapshot", func() error {
 		if !strings.Contains(n.Stderr.String(), "Installed remote snapshot") {
 			return errors.New(n.Tail())
 		}

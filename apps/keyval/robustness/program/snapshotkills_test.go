@@ -28,7 +28,7 @@ func TestNodeSurvivesKillBeforeLogTruncation(t *testing.T) {
 		kill9(sender)
 
 		sent := filepath.Join("snapshots", newestSnapshot(t, sender))
-		if err := os.CopyFS(filepath.Join(lags.dir, sent), os.DirFS(filepath.Join(sender.dir, sent))); err != nil {
+		if err := os.CopyFS(filepath.Join(lags.Dir, sent), os.DirFS(filepath.Join(sender.Dir, sent))); err != nil {
 			t.Fatal(err)
 		}
 		c.startAll(lags, sender)
@@ -45,7 +45,7 @@ func TestNodeSurvivesKillBeforeLogTruncation(t *testing.T) {
 // newestSnapshot returns the name of the node's newest snapshot. Names consist of term, index and time.
 func newestSnapshot(t *testing.T, n *node) (name string) {
 	t.Helper()
-	found, err := filepath.Glob(filepath.Join(n.dir, "snapshots", "*", "meta.json"))
+	found, err := filepath.Glob(filepath.Join(n.Dir, "snapshots", "*", "meta.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func newestSnapshot(t *testing.T, n *node) (name string) {
 		}
 	}
 	if name == "" {
-		t.Fatalf("%s has no snapshot", n.id)
+		t.Fatalf("%s has no snapshot", n.ID)
 	}
 	return name
 }

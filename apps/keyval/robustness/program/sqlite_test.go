@@ -30,7 +30,7 @@ func TestClusterOnSQLite(t *testing.T) {
 		w.awaitMore(t, 50)
 		kill9(n)
 		w.awaitMore(t, 20)
-		c.oldCommand(program, "log", "verify", n.dir)
+		c.oldCommand(program, "log", "verify", n.Dir)
 		n.start()
 		n.awaitReady()
 	}
@@ -38,8 +38,8 @@ func TestClusterOnSQLite(t *testing.T) {
 	c.awaitKeys(acked, c.nodes...)
 	kill9(first)
 	for _, store := range []string{"wal", "sqlite"} {
-		c.oldCommand(program, "log", "migrate", "-to", store, first.dir)
-		c.oldCommand(program, "log", "migrate", "-prune", first.dir)
+		c.oldCommand(program, "log", "migrate", "-to", store, first.Dir)
+		c.oldCommand(program, "log", "migrate", "-prune", first.Dir)
 	}
 	first.start()
 	first.awaitReady()

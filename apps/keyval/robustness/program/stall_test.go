@@ -31,7 +31,7 @@ func faultyStores(t *testing.T) string {
 func (c *cluster) hangingNode(t *testing.T, timeout string) (n *node, trigger string) {
 	t.Helper()
 	n = c.node()
-	trigger = filepath.Join(filepath.Dir(n.dir), "hang")
+	trigger = filepath.Join(filepath.Dir(n.Dir), "hang")
 	n.program = faultyStores(t)
 	n.flags = []string{"-stall-timeout=" + timeout, "-log-store=hanging:" + trigger}
 	return n, trigger
@@ -80,7 +80,7 @@ func TestLeaderExitsWhenDiskHangs(t *testing.T) {
 	}
 	w.awaitMore(t, 20) // first the writes in flight when the leader exited, then new ones
 	if leader := c.leader(); leader == hangs {
-		t.Errorf("%s leads and has ended", hangs.id)
+		t.Errorf("%s leads and has ended", hangs.ID)
 	}
 	w.awaitMore(t, 20)
 	acked := w.stop()
@@ -145,7 +145,7 @@ func TestHungFollowerEndsWatches(t *testing.T) {
 	leader, n := c.node(), c.node()
 	leader.start()
 	n.program, n.flags = faultyStores(t), []string{"-log-store=pausing:" + trigger}
-	n.start("-join", leader.haddr, "-nonvoter")
+	n.start("-join", leader.HTTP, "-nonvoter")
 	n.awaitReady()
 
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -156,7 +156,7 @@ func TestHungFollowerEndsWatches(t *testing.T) {
 		{http.MethodGet, "/watch?key=k", ""},
 		{http.MethodPost, "/v3/watch", `{"create_request":{"key":"aw=="}}`},
 	} {
-		req, err := http.NewRequestWithContext(ctx, w.method, "http://"+n.haddr+w.path, strings.NewReader(w.body))
+		req, err := http.NewRequestWithContext(ctx, w.method, "http://"+n.HTTP+w.path, strings.NewReader(w.body))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,7 +68,7 @@ func (c *cluster) secure(args ...string) {
 	c.t.Helper()
 	var all []string
 	for _, n := range c.nodes {
-		all = append(all, n.haddr)
+		all = append(all, n.HTTP)
 	}
 	home := filepath.Join(c.dir, "home-of-root")
 	args = append([]string{"secure", "-timeout=" + patience.String()}, args...)
@@ -83,7 +83,7 @@ func (c *cluster) secure(args ...string) {
 func (c *cluster) atStep(step string) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		await(c.t, n.id+" to know of the step "+step, func() error {
+		await(c.t, n.ID+" to know of the step "+step, func() error {
 			var e api.Encryption
 			err := n.getJSON("/encryption", &e)
 			for _, m := range e.Members {
@@ -106,16 +106,16 @@ func (c *cluster) writeStrictly(quit <-chan struct{}, acked *sync.Map) (wait fun
 		writing.Go(func() {
 			longest := time.Duration(0)
 			for i := 0; ; i++ {
-				key, began := fmt.Sprintf("%s-%d", n.id, i), time.Now()
+				key, began := fmt.Sprintf("%s-%d", n.ID, i), time.Now()
 				if err := n.tryPut(key, "1"); err != nil {
-					c.t.Errorf("a write at %s failed: %v", n.id, err)
+					c.t.Errorf("a write at %s failed: %v", n.ID, err)
 					return
 				}
 				longest = max(longest, time.Since(began))
 				acked.Store(key, "1")
 				select {
 				case <-quit:
-					c.t.Logf("the longest of %d writes at %s took %v", i, n.id, longest)
+					c.t.Logf("the longest of %d writes at %s took %v", i, n.ID, longest)
 					return
 				case <-time.After(writePause):
 				}
@@ -128,7 +128,7 @@ func (c *cluster) writeStrictly(quit <-chan struct{}, acked *sync.Map) (wait fun
 // watchAll reads every change after seen and up to a revision, moving from node to node.
 func (c *cluster) watchAll(ctx context.Context, seen uint64, until *atomic.Uint64) error {
 	for i := 0; until.Load() == 0 || seen < until.Load(); i++ {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/watch?prefix=&since=%d", c.nodes[i%len(c.nodes)].haddr, seen), nil)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/watch?prefix=&since=%d", c.nodes[i%len(c.nodes)].HTTP, seen), nil)
 		if err != nil {
 			return err
 		}
@@ -188,13 +188,13 @@ func TestOpenClusterIsSecuredWithoutDowntime(t *testing.T) {
 	c.secure()
 	c.atStep(api.EncryptionRequire)
 	for _, n := range c.nodes {
-		resp, err := (&http.Client{Transport: way.plain}).Get("http://" + n.haddr + "/key/old")
+		resp, err := (&http.Client{Transport: way.plain}).Get("http://" + n.HTTP + "/key/old")
 		if err != nil {
 			t.Fatal(err)
 		}
 		_ = resp.Body.Close()
 		if resp.StatusCode != http.StatusBadRequest {
-			t.Errorf("in plain text, %s answered %s", n.id, resp.Status)
+			t.Errorf("in plain text, %s answered %s", n.ID, resp.Status)
 		}
 	}
 	c.secure("-off", "-prepare")

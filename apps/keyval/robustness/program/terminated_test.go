@@ -20,21 +20,21 @@ func TestTerminatedNodeFinishesRequests(t *testing.T) {
 	onStore(t, func(t *testing.T, store string) {
 		c := startCluster(t, store, 3)
 		for _, n := range []*node{c.follower(), c.leader()} {
-			key := "slow-" + n.id
+			key := "slow-" + n.ID
 			r := n.beginWrite(t, object(key, "written"))
 			n.Signal(t, syscall.SIGTERM)
-			await(t, n.id+" to take no more requests", func() error {
-				conn, err := net.Dial("tcp", n.haddr)
+			await(t, n.ID+" to take no more requests", func() error {
+				conn, err := net.Dial("tcp", n.HTTP)
 				if err == nil {
 					return fmt.Errorf("it took a connection: %w", conn.Close())
 				}
 				return nil
 			})
 			if status := r.finish(t); status != http.StatusOK {
-				t.Errorf("the request in flight at %s was answered %d", n.id, status)
+				t.Errorf("the request in flight at %s was answered %d", n.ID, status)
 			}
 			if code := n.Code(t); code != 0 {
-				t.Errorf("%s ended with %d:\n%s", n.id, code, n.Tail())
+				t.Errorf("%s ended with %d:\n%s", n.ID, code, n.Tail())
 			}
 			c.awaitKey(key, "written", c.running()...)
 			n.start()
@@ -54,7 +54,7 @@ func TestTerminatedLeaderHandsOverDespiteASlowRequest(t *testing.T) {
 		rest := others(c.nodes, leader)
 		await(t, "another leader", func() error {
 			s, err := rest[0].status()
-			if err == nil && (s.Leader == nil || s.Leader.ID == leader.id) {
+			if err == nil && (s.Leader == nil || s.Leader.ID == leader.ID) {
 				err = fmt.Errorf("the leader is %v", s.Leader)
 			}
 			return err
@@ -65,7 +65,7 @@ func TestTerminatedLeaderHandsOverDespiteASlowRequest(t *testing.T) {
 		rest[0].put("meanwhile", "written")
 		status := r.finish(t)
 		if code := leader.Code(t); code != 0 {
-			t.Errorf("%s ended with %d:\n%s", leader.id, code, leader.Tail())
+			t.Errorf("%s ended with %d:\n%s", leader.ID, code, leader.Tail())
 		}
 		c.awaitKey("meanwhile", "written", rest...)
 		switch status {
@@ -92,19 +92,19 @@ type slowWrite struct {
 // begun to serve it.
 func (n *node) beginWrite(t *testing.T, body string) *slowWrite {
 	t.Helper()
-	conn, err := new(net.Dialer).DialContext(context.Background(), "tcp", n.haddr)
+	conn, err := new(net.Dialer).DialContext(context.Background(), "tcp", n.HTTP)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() }) // it may be closed already
-	_, err = fmt.Fprintf(conn, "POST /key HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\nExpect: 100-continue\r\n\r\n", n.haddr, len(body))
+	_, err = fmt.Fprintf(conn, "POST /key HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\nExpect: 100-continue\r\n\r\n", n.HTTP, len(body))
 	if err != nil {
 		t.Fatal(err)
 	}
 	r := bufio.NewReader(conn)
 	for _, want := range []string{"HTTP/1.1 100 Continue\r\n", "\r\n"} {
 		if line, err := r.ReadString('\n'); err != nil || line != want {
-			t.Fatalf("%s answered %q, %v", n.id, line, err)
+			t.Fatalf("%s answered %q, %v", n.ID, line, err)
 		}
 	}
 	return &slowWrite{conn, r, body}
@@ -133,7 +133,7 @@ func TestClusterRestartsAfterShutdown(t *testing.T) {
 		c.awaitKey("user1", "batman", c.nodes...)
 		for _, n := range c.nodes {
 			if code := n.term(); code != 0 {
-				t.Errorf("%s ended with %d:\n%s", n.id, code, n.Tail())
+				t.Errorf("%s ended with %d:\n%s", n.ID, code, n.Tail())
 			}
 		}
 		c.startAll(c.nodes...)
@@ -175,7 +175,7 @@ func TestTerminatedWithAnUnusedConnection(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "")
 	n := c.found()
-	conn, err := net.Dial("tcp", n.haddr)
+	conn, err := net.Dial("tcp", n.HTTP)
 	if err != nil {
 		t.Fatal(err)
 	}

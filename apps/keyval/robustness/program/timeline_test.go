@@ -17,7 +17,7 @@ import (
 // events returns the timeline as keyval events prints it at n.
 func (n *node) events(t *testing.T, since time.Time) (all api.Timeline, table string) {
 	t.Helper()
-	args := []string{"events", "-endpoints=" + n.haddr, "-since=" + since.Format(time.RFC3339Nano)}
+	args := []string{"events", "-endpoints=" + n.HTTP, "-since=" + since.Format(time.RFC3339Nano)}
 	got := run(t, append(args, "-o=json")...)
 	if err := json.Unmarshal([]byte(got.stdout), &all); err != nil {
 		t.Fatalf("keyval events: %v: %s", err, got.stderr)
@@ -72,7 +72,7 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	next := c.leader()
 	await(t, "the new leader to miss the old one", func() error {
 		var all api.Timeline
-		if err := next.getJSON("/timeline", &all); err != nil || len(eventsOf(all, api.KindMemberSilent, dead.id)) == 0 {
+		if err := next.getJSON("/timeline", &all); err != nil || len(eventsOf(all, api.KindMemberSilent, dead.ID)) == 0 {
 			return fmt.Errorf("%v: %+v", err, all.Events)
 		}
 		return nil
@@ -81,10 +81,10 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	if len(all.Outages) == 0 {
 		t.Fatalf("no outage after the leader was killed:\n%s", table)
 	}
-	if o := all.Outages[0]; !slices.Contains(o.Nodes, dead.id) || o.Since.Before(began) || o.Until.Before(killed) || o.Refused+o.Failed != lost {
-		t.Errorf("got %+v, want an outage of %s around %v with %d lost writes", o, dead.id, killed, lost)
+	if o := all.Outages[0]; !slices.Contains(o.Nodes, dead.ID) || o.Since.Before(began) || o.Until.Before(killed) || o.Refused+o.Failed != lost {
+		t.Errorf("got %+v, want an outage of %s around %v with %d lost writes", o, dead.ID, killed, lost)
 	}
-	wantText(t, table, "the leader "+dead.id+" became unreachable", next.id+" became the leader", "the records of "+dead.id+" are missing")
+	wantText(t, table, "the leader "+dead.ID+" became unreachable", next.ID+" became the leader", "the records of "+dead.ID+" are missing")
 
 	second := others(c.nodes, dead, next)[0]
 	kill9(second)
@@ -93,7 +93,7 @@ func TestTimelineExplainsOutages(t *testing.T) {
 	if n := len(all.Outages); n == 0 || !all.Outages[n-1].Until.IsZero() {
 		t.Fatalf("no lasting outage without a quorum:\n%s", table)
 	}
-	wantText(t, table, next.id+" can reach no leader: ", second.id+" became unreachable from "+next.id, "write attempts: there was no leader")
+	wantText(t, table, next.ID+" can reach no leader: ", second.ID+" became unreachable from "+next.ID, "write attempts: there was no leader")
 
 	c.startAll(dead, second)
 	c.leader().put("back", "again")
@@ -104,21 +104,21 @@ func TestTimelineExplainsOutages(t *testing.T) {
 		t.Errorf("the outage has not ended: %+v", o)
 	}
 	if !slices.ContainsFunc(all.Outages, func(o api.Outage) bool {
-		return o.Refused+o.Failed == 20 && slices.Contains(o.Nodes, dead.id) && slices.Contains(o.Nodes, second.id)
+		return o.Refused+o.Failed == 20 && slices.Contains(o.Nodes, dead.ID) && slices.Contains(o.Nodes, second.ID)
 	}) {
-		t.Errorf("got %+v, want an outage of %s and %s with 20 lost writes", all.Outages, dead.id, second.id)
+		t.Errorf("got %+v, want an outage of %s and %s with 20 lost writes", all.Outages, dead.ID, second.ID)
 	}
 	if all.Total == nil || all.Total.Refused+all.Total.Failed < 20 || all.Total.Writes == 0 || all.Total.P99MS == 0 || all.Total.MemoryBytes == 0 {
 		t.Errorf("got the metrics %+v, want writes, their latency, memory and 20 lost writes", all.Total)
 	}
 	for _, n := range []*node{dead, second} {
-		if crashes, joins := eventsOf(all, api.KindNodeCrashed, n.id), eventsOf(all, api.KindMemberJoined, n.id); len(crashes) != 1 || len(joins) != 1 {
-			t.Errorf("%s has the crashes %+v and the joins %+v, want one of each", n.id, crashes, joins)
+		if crashes, joins := eventsOf(all, api.KindNodeCrashed, n.ID), eventsOf(all, api.KindMemberJoined, n.ID); len(crashes) != 1 || len(joins) != 1 {
+			t.Errorf("%s has the crashes %+v and the joins %+v, want one of each", n.ID, crashes, joins)
 		}
 	}
 	for _, n := range c.nodes {
-		if starts, joins := eventsOf(all, api.KindNodeStarted, n.id), eventsOf(all, api.KindMemberJoined, n.id); len(starts) == 0 || len(joins) == 0 || joins[0].At.Before(starts[0].At) {
-			t.Errorf("%s has the starts %+v and the joins %+v, want a start first", n.id, starts, joins)
+		if starts, joins := eventsOf(all, api.KindNodeStarted, n.ID), eventsOf(all, api.KindMemberJoined, n.ID); len(starts) == 0 || len(joins) == 0 || joins[0].At.Before(starts[0].At) {
+			t.Errorf("%s has the starts %+v and the joins %+v, want a start first", n.ID, starts, joins)
 		}
 	}
 	// Two members have replayed the change since.

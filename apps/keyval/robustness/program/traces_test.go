@@ -79,7 +79,7 @@ func TestTraceOfWrite(t *testing.T) {
 	leader, follower := c.leader(), c.follower()
 
 	const trace, parent = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
-	r, err := http.NewRequest(http.MethodPut, "http://"+follower.haddr+"/key/name-of-a-key", strings.NewReader("the value"))
+	r, err := http.NewRequest(http.MethodPut, "http://"+follower.HTTP+"/key/name-of-a-key", strings.NewReader("the value"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func TestTraceOfWrite(t *testing.T) {
         stored on node0 at %[2]s
         stored on node1 at %[2]s
         stored on node2 at %[2]s
-`, follower.id, leader.id)
+`, follower.ID, leader.ID)
 	begins, _ := hex.DecodeString(parent)
 	await(t, "the trace", func() error {
 		to.mu.Lock()

@@ -67,7 +67,7 @@ func TestEachTransportAndLogStore(t *testing.T) {
 		away := c.leader()
 		kill9(away)
 		w.awaitMore(t, 50)
-		away.start("-join", c.leader().haddr) // a node that persists nothing must join again
+		away.start("-join", c.leader().HTTP) // a node that persists nothing must join again
 		awaitCut(t, 1, c.nodes...)
 		acked := w.stop()
 

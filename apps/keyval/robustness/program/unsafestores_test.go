@@ -36,11 +36,11 @@ func TestUnsafeStoresGetNoApproval(t *testing.T) {
 			if !regexp.MustCompile(tc.says).MatchString(s.Sync+s.Reason) || s.On != (tc.code == 0) {
 				t.Errorf("shadow: got %+v, want %q", *s, tc.says)
 			}
-			if _, out := keyval("doctor", "-timeout=1m", "-endpoints", n.haddr, n.dir); !says(out) {
+			if _, out := keyval("doctor", "-timeout=1m", "-endpoints", n.HTTP, n.Dir); !says(out) {
 				t.Errorf("doctor: got %s, want %q", out, tc.says)
 			}
 			n.term()
-			if code, out := keyval("log", "migrate", "-to", tc.store, n.dir); code != tc.code || !says(out) {
+			if code, out := keyval("log", "migrate", "-to", tc.store, n.Dir); code != tc.code || !says(out) {
 				t.Errorf("log migrate: got exit code %d and %s, want %d and %q", code, out, tc.code, tc.says)
 			}
 			code, out := keyval("bench", "-log-stores", tc.store+",wal", "-nodes=1", "-turns=1", "-clients=1", "-duration=1s")

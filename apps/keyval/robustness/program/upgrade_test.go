@@ -127,7 +127,7 @@ func testRollingUpgrade(t *testing.T, release string) {
 		replace := func(n *node, program string) {
 			t.Helper()
 			replaced++
-			under(fmt.Sprintf("replacement-%d-of-%s", replaced, n.id), func(w *writes) {
+			under(fmt.Sprintf("replacement-%d-of-%s", replaced, n.ID), func(w *writes) {
 				kill9(n)
 				w.awaitMore(t, 100) // the node receives these later
 				n.program = program

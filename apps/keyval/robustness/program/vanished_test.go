@@ -15,7 +15,7 @@ import (
 // vanish moves a running node's data directory away at once, and deletes it.
 func (n *node) vanish() {
 	n.c.t.Helper()
-	if err := errors.Join(os.Rename(n.dir, n.dir+".gone"), os.RemoveAll(n.dir+".gone")); err != nil {
+	if err := errors.Join(os.Rename(n.Dir, n.Dir+".gone"), os.RemoveAll(n.Dir+".gone")); err != nil {
 		n.c.t.Fatal(err)
 	}
 }
@@ -28,7 +28,7 @@ func (n *node) advisedBackup(file string) []string {
 	_, advice, _ := strings.Cut(n.Stderr.String(), "so run keyval ")
 	command, _, found := strings.Cut(advice, " FILE before this process stops")
 	if !found {
-		n.c.t.Fatalf("%s does not say how to take a backup:\n%s", n.id, n.Tail())
+		n.c.t.Fatalf("%s does not say how to take a backup:\n%s", n.ID, n.Tail())
 	}
 	return append(strings.Fields(command), file)
 }
@@ -48,7 +48,7 @@ func TestDirectoriesVanish(t *testing.T) {
 		first.awaitAnswer(http.MethodGet, "/readyz", "", http.StatusServiceUnavailable, "data_directory")
 		first.awaitAnswer(http.MethodGet, "/metrics", "", http.StatusOK, `keyval_ready{check="data_directory"} 0`)
 		for command, want := range map[string]string{"doctor": "(directory-vanished)", "status": "keyval backup -stale"} {
-			if got := run(t, command, "-endpoints", rest[0].haddr+","+first.haddr); !strings.Contains(got.stdout+got.stderr, want) {
+			if got := run(t, command, "-endpoints", rest[0].HTTP+","+first.HTTP); !strings.Contains(got.stdout+got.stderr, want) {
 				t.Errorf("%s: got %+v, want %q", command, got, want)
 			}
 		}
@@ -58,7 +58,7 @@ func TestDirectoriesVanish(t *testing.T) {
 		rest[0].vanish()
 		for _, n := range c.nodes {
 			if n.tryPut("lost", "v") == nil {
-				t.Errorf("%s acknowledged a write that only one disk has", n.id)
+				t.Errorf("%s acknowledged a write that only one disk has", n.ID)
 			}
 		}
 		if got := run(t, rest[0].advisedBackup(file)...); got.code != 0 {
@@ -66,14 +66,14 @@ func TestDirectoriesVanish(t *testing.T) {
 		}
 		for _, n := range []*node{first, rest[0]} {
 			if code := n.term(); code != 0 {
-				t.Errorf("%s: got the exit code %d, want 0:\n%s", n.id, code, n.Tail())
+				t.Errorf("%s: got the exit code %d, want 0:\n%s", n.ID, code, n.Tail())
 			}
-			if _, err := os.Stat(n.dir); err == nil {
-				t.Errorf("%s has created its directory again", n.id)
+			if _, err := os.Stat(n.Dir); err == nil {
+				t.Errorf("%s has created its directory again", n.ID)
 			}
 		}
 		rebuilt := startCluster(t, store, 1)
-		if got := run(t, "restore", "-endpoints", rebuilt.nodes[0].haddr, file); got.code != 0 {
+		if got := run(t, "restore", "-endpoints", rebuilt.nodes[0].HTTP, file); got.code != 0 {
 			t.Fatalf("restore: got %+v", got)
 		}
 		rebuilt.awaitKeys(acked, rebuilt.nodes...)
@@ -102,7 +102,7 @@ func TestMovedMemberFolderIsPutBack(t *testing.T) {
 	c := etcdCluster(t, "wal", "http")
 	n := c.foundAlone()
 	n.put("k", "v")
-	member := filepath.Join(n.dir, "member")
+	member := filepath.Join(n.Dir, "member")
 	if err := os.Rename(member, member+".old"); err != nil {
 		t.Fatal(err)
 	}
@@ -147,14 +147,14 @@ func TestVanishedNodeBecomesLastCopy(t *testing.T) {
 	o.awaitKey("k", "v", n)
 	n.vanish()
 	backup := append(n.advisedBackup(filepath.Join(o.dir, "backup")), "-timeout=1s")
-	o.does(0, "removed", "members", "remove", "-endpoints", rest[0].haddr, n.id)
+	o.does(0, "removed", "members", "remove", "-endpoints", rest[0].HTTP, n.ID)
 	time.Sleep(30 * time.Second)
 	o.does(1, "ask another node", backup...)
 
 	kill9(rest...)
 	n.awaitAnswer(http.MethodGet, "/backup?consistency=stale", "", http.StatusOK, "")
 	o.does(0, "1 key", backup...)
-	o.does(1, "ask another node", "get", "-consistency=stale", "-timeout=1s", "-endpoints", n.haddr, "k")
+	o.does(1, "ask another node", "get", "-consistency=stale", "-timeout=1s", "-endpoints", n.HTTP, "k")
 	if got := run(t, backup...); got.code == 0 {
 		t.Errorf("the backup without a login: got %+v", got)
 	}

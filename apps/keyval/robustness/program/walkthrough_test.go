@@ -33,7 +33,7 @@ func TestWalkthrough(t *testing.T) {
 
 		deleteKey(t, node1, "user2")
 		for _, n := range c.nodes {
-			await(t, "user2 to be gone at "+n.id, func() error { return n.lacks("user2") })
+			await(t, "user2 to be gone at "+n.ID, func() error { return n.lacks("user2") })
 		}
 		if err := node2.ask(http.MethodGet, "/key/never", "").is(http.StatusNotFound, "key_not_found"); err != nil {
 			t.Error(err)
@@ -56,20 +56,20 @@ func loseLeader(t *testing.T, c *cluster, rejoin bool) {
 
 	kill9(lost)
 	leader := c.leader()
-	key := fmt.Sprintf("without-%s-%v", lost.id, rejoin)
+	key := fmt.Sprintf("without-%s-%v", lost.ID, rejoin)
 	for _, n := range rest {
-		n.put(key+"-"+n.id, "written")
+		n.put(key+"-"+n.ID, "written")
 	}
 	reads.stop(t)
 
 	if rejoin {
-		lost.start("-join", leader.haddr)
+		lost.start("-join", leader.HTTP)
 	} else {
 		lost.start()
 	}
 	lost.awaitReady()
 	for _, n := range rest {
-		c.awaitKey(key+"-"+n.id, "written", c.nodes...)
+		c.awaitKey(key+"-"+n.ID, "written", c.nodes...)
 	}
 	c.members(c.nodes...)
 }

@@ -37,7 +37,7 @@ func (w *watcher) follow(ctx context.Context, nodes []*node, until uint64) error
 // read reads one stream. It returns an error only for unexpected behavior.
 func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 	const fewChanges = 40
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.haddr+"/watch?prefix=&since=0", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.HTTP+"/watch?prefix=&since=0", nil)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 		return nil
 	}
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answered %s", n.id, resp.Status)
+		return fmt.Errorf("%s answered %s", n.ID, resp.Status)
 	}
 	var id, event string
 	began := w.changes
@@ -69,7 +69,7 @@ func (w *watcher) read(ctx context.Context, n *node, until uint64) error {
 			}
 			// Each write changes one key, so there is one event per revision.
 			if want := fmt.Sprint(w.changes + 1); id != want {
-				return fmt.Errorf("%s sent event %s after %s", n.id, id, w.last)
+				return fmt.Errorf("%s sent event %s after %s", n.ID, id, w.last)
 			}
 			w.last = id
 			w.changes++
@@ -122,7 +122,7 @@ func TestTerminatedNodeEndsWatches(t *testing.T) {
 	c := newCluster(t, "")
 	n := c.found()
 	n.put("a", "1")
-	resp, err := http.Get("http://" + n.haddr + "/watch?prefix=a&since=0")
+	resp, err := http.Get("http://" + n.HTTP + "/watch?prefix=a&since=0")
 	if err != nil {
 		t.Fatal(err)
 	}

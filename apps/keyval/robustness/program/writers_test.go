@@ -27,7 +27,7 @@ func startWriting(prefix string, nodes ...*node) *writes {
 	w := &writes{quit: make(chan struct{}), acked: make(map[string]string)}
 	for _, n := range nodes {
 		for i := range writersPerNode {
-			w.writers.Go(func() { w.write(n, fmt.Sprintf("%s-%s-%d", prefix, n.id, i)) })
+			w.writers.Go(func() { w.write(n, fmt.Sprintf("%s-%s-%d", prefix, n.ID, i)) })
 		}
 	}
 	return w
@@ -80,7 +80,7 @@ func (w *writes) stop() map[string]string {
 func (c *cluster) awaitKeys(keys map[string]string, nodes ...*node) {
 	c.t.Helper()
 	for _, n := range nodes {
-		await(c.t, "the acknowledged keys at "+n.id, func() error {
+		await(c.t, "the acknowledged keys at "+n.ID, func() error {
 			got, err := n.keys()
 			if err != nil {
 				return err
@@ -107,7 +107,7 @@ func (c *cluster) awaitSameState() {
 		err := c.eachRunning(func(n *node) error {
 			s, err := n.status()
 			state := fmt.Sprintf("revision %d, %d keys, checksum %s", s.Revision, s.Keys, s.Checksum)
-			states[state] = append(states[state], n.id)
+			states[state] = append(states[state], n.ID)
 			return err
 		})
 		if err == nil && len(states) != 1 {
