@@ -29,7 +29,7 @@ func (s *server) ping(ctx context.Context, member node.Peer) error {
 // the new leader. Only then does it stop accepting requests and drain those in flight.
 func (s *server) serveAPI(ctx context.Context) error {
 	s.space = space.NewMonitor(s.node)
-	s.disk.measure(s.id.dir)
+	s.disk.measure(s.id.Dir)
 	o := httpapi.Options{
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
 		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory, MemoryOf: s.memoryOf,
@@ -70,11 +70,11 @@ func (s *server) serveAPI(ctx context.Context) error {
 // handOver transfers leadership, if this node leads and another can take over.
 func (s *server) handOver() {
 	before, known := s.node.Leader()
-	if !known || before.ID != s.id.nodeID {
+	if !known || before.ID != s.id.NodeID {
 		return
 	}
 	s.node.HandOver()
-	if now, known := s.node.Leader(); known && now.ID != s.id.nodeID {
+	if now, known := s.node.Leader(); known && now.ID != s.id.NodeID {
 		s.log.Info("transferred leadership before stopping", "leader", now.ID)
 	}
 }

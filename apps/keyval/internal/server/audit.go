@@ -105,7 +105,7 @@ func (s *server) openTrail(rules func() *access.Rules) {
 		h = withUsers{s.cfg.Logger(s.logs.Audit()).Handler(), rules}
 	}
 	if s.cfg.AuditLog != "" {
-		h = h.WithAttrs([]slog.Attr{slog.String("node", s.id.nodeID)})
+		h = h.WithAttrs([]slog.Attr{slog.String("node", s.id.NodeID)})
 	}
 	s.audit.trail = audit.New(slog.New(h))
 	s.audit.opened.Store(true)
@@ -117,7 +117,7 @@ func (s *server) openTrail(rules func() *access.Rules) {
 
 // auditOwn records a change that this node made on its own initiative.
 func (s *server) auditOwn(what string) {
-	s.audit.trail.Write(audit.Event{Kind: audit.Changed, Node: s.id.nodeID, Details: slog.StringValue(what)})
+	s.audit.trail.Write(audit.Event{Kind: audit.Changed, Node: s.id.NodeID, Details: slog.StringValue(what)})
 }
 
 // auditSilent records that this node, as the leader, removed a silent member.

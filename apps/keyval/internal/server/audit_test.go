@@ -26,7 +26,7 @@ func auditedBy(t *testing.T, where string, rules *access.Rules) (stderr string) 
 	cfg := Config{AuditLog: where}
 	logs, done := cfg.queued(&out)
 	s := &server{cfg: cfg, log: cfg.Logger(logs), logs: logs}
-	s.id.nodeID = "node0"
+	s.id.NodeID = "node0"
 	if err := s.openAudit(t.Context()); err != nil {
 		t.Fatal(err)
 	}

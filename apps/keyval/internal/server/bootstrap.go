@@ -31,29 +31,29 @@ const bootstrapPath = "/bootstrap"
 func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, error) {
 	id := &s.id
 	c := bootstrap.Config{
-		ID: id.nodeID, Incarnation: id.incarnation, Expect: s.cfg.BootstrapExpect, Token: s.cfg.ClusterToken,
+		ID: id.NodeID, Incarnation: id.Incarnation, Expect: s.cfg.BootstrapExpect, Token: s.cfg.ClusterToken,
 		Keep: func(string) error { return nil },
 	}
-	if id.dir != nil {
+	if id.Dir != nil {
 		// A node that is already joining has run this before. Its promise still holds, and the
 		// others know it by its incarnation.
-		if !id.dir.Marker().Joining {
-			if err := id.dir.Renew(id.nodeID); err != nil {
+		if !id.Dir.Marker().Joining {
+			if err := id.Dir.Renew(id.NodeID); err != nil {
 				return bootstrap.Outcome{}, err
 			}
 		}
-		m := id.dir.Marker()
-		id.incarnation = m.Incarnation
-		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.dir.SetCluster
+		m := id.Dir.Marker()
+		id.Incarnation = m.Incarnation
+		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.Dir.SetCluster
 	}
 	if s.conversion != nil {
 		c.Data, c.Contradicts = s.conversion.data, s.conversion.contradicts
 		c.Keep = func(cluster string) error {
-			if err := id.dir.KeepEtcd(); err != nil {
+			if err := id.Dir.KeepEtcd(); err != nil {
 				s.fail(err)
 				return err
 			}
-			return id.dir.SetCluster(cluster)
+			return id.Dir.SetCluster(cluster)
 		}
 	}
 	if err := s.ensureCertificate(ctx); err != nil {
@@ -143,8 +143,8 @@ func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequ
 		return err
 	}
 	err := s.peers.Join(ctx, addr, r)
-	if membership.OtherCluster(err) && s.conversion == nil && !hasCluster(s.peers.Peek(ctx, s.joinAddrs(), membership.RequestTimeout), s.id.clusterID) {
-		s.log.Info("the cluster that this node was about to join has been replaced", "cluster", s.id.clusterID)
+	if membership.OtherCluster(err) && s.conversion == nil && !hasCluster(s.peers.Peek(ctx, s.joinAddrs(), membership.RequestTimeout), s.id.ClusterID) {
+		s.log.Info("the cluster that this node was about to join has been replaced", "cluster", s.id.ClusterID)
 		return membership.ErrClusterGone
 	}
 	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
@@ -159,7 +159,7 @@ func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequ
 // formed is a readiness check that fails until all expected nodes have joined, because a lone
 // founder stores writes on only one disk. It does not apply after a restart.
 func (s *server) formed() []node.Check {
-	if !s.id.founding || s.hasAllExpected() {
+	if !s.id.Founding || s.hasAllExpected() {
 		return nil
 	}
 	return []node.Check{{Name: "formed", Reason: notFormed}}
@@ -253,7 +253,7 @@ func (s *server) closeForPeers() error {
 func (s *server) locate(ctx context.Context, raftAddr string) (string, error) {
 	l := s.interim
 	if l == nil {
-		l, _ = s.id.transport.(rafttransport.Locator)
+		l, _ = s.transport.(rafttransport.Locator)
 	}
 	if l == nil {
 		return "", errors.New("this node is not listening for peers yet")

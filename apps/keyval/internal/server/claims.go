@@ -49,7 +49,7 @@ func (s *server) claimWarning(revision uint64) []api.Warning {
 	}
 	w := api.Warning{
 		Code:    api.WarningClaimed,
-		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", s.id.clusterID, c.peer, c.cluster),
+		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", s.id.ClusterID, c.peer, c.cluster),
 		Remedy:  "keep this node's data; if its cluster has replaced the other one, stop the nodes of cluster " + c.cluster + ", and otherwise remove this node from their members",
 	}
 	recoverCaller := "if cluster " + c.cluster + " has lost its quorum for good, run keyval recover on " + c.peer
@@ -72,9 +72,9 @@ const skippedRevisions = 1_000_000_000
 
 // beganEmpty reports whether the cluster's data comes from no recovery, backup or etcd member.
 func (s *server) beganEmpty(revision uint64) bool {
-	if _, recovered := datadir.ReadRecovery(s.id.dir); recovered || revision >= skippedRevisions {
+	if _, recovered := datadir.ReadRecovery(s.id.Dir); recovered || revision >= skippedRevisions {
 		return false
 	}
-	mayBeConverted := s.conversion != nil || s.cfg.HasEtcdFlags() && !s.id.founding
+	mayBeConverted := s.conversion != nil || s.cfg.HasEtcdFlags() && !s.id.Founding
 	return s.node.CaughtUp() && s.node.Upload().Restored == 0 && !mayBeConverted
 }

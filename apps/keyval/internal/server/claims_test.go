@@ -25,7 +25,7 @@ func TestClaimWarning(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &server{node: foundAlone(t)}
-			s.id.clusterID = "new"
+			s.id.ClusterID = "new"
 			time.Sleep(time.Minute)
 			if tt.joined != "" {
 				if _, err := s.node.Join(t.Context(), node.JoinRequest{Peer: node.Peer{ID: tt.joined, RaftAddr: tt.joined}, Announce: true}); err != nil {

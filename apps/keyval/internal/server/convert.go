@@ -236,16 +236,16 @@ func (s *server) convert(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	if s.id.etcdID = c.from.Self.ID; !s.id.founding {
+	if s.etcdID = c.from.Self.ID; !s.id.Founding {
 		return c.close()
 	}
-	c.origin.ClusterID = s.id.clusterID
+	c.origin.ClusterID = s.id.ClusterID
 	if limit := s.cfg.MaxFormat; limit != 0 && limit < command.Version {
 		c.origin.Version = limit
 	}
-	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(s.id.nodeID), Address: raft.ServerAddress(s.cfg.peerRaftAddr())}}}
+	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(s.id.NodeID), Address: raft.ServerAddress(s.cfg.peerRaftAddr())}}}
 	_, trans := raft.NewInmemTransport("") // only encodes addresses for a legacy field of Raft
-	sink, err := s.id.snapshots.Create(raft.SnapshotVersionMax, c.origin.Index, c.origin.Term, alone, c.origin.Index, trans)
+	sink, err := s.id.Snapshots.Create(raft.SnapshotVersionMax, c.origin.Index, c.origin.Term, alone, c.origin.Index, trans)
 	if err != nil {
 		return fmt.Errorf("convert etcd's data: %w", err)
 	}
@@ -326,7 +326,7 @@ func (s *server) holdsLeases() bool {
 // finishConversion ends a conversion once this node has the data and a place in the cluster, and a
 // majority has joined.
 func (s *server) finishConversion(context.Context) error {
-	dir := s.id.dir
+	dir := s.id.Dir
 	if dir == nil || !dir.Converting() || !s.node.CaughtUp() || !s.node.Recorded() || s.lacksCopies() {
 		return nil
 	}
@@ -344,7 +344,7 @@ func (s *server) watchConversion(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	for s.id.dir != nil && s.id.dir.Converting() && tick.Wait(ctx, 100*time.Millisecond) {
+	for s.id.Dir != nil && s.id.Dir.Converting() && tick.Wait(ctx, 100*time.Millisecond) {
 		if err := s.finishConversion(ctx); err != nil {
 			s.fail(err)
 			return
@@ -354,14 +354,14 @@ func (s *server) watchConversion(ctx context.Context) {
 
 // foundFromEtcd founds a cluster of one from etcd's data.
 func (s *server) foundFromEtcd(ctx context.Context) error {
-	if err := s.id.dir.KeepEtcd(); err != nil {
+	if err := s.id.Dir.KeepEtcd(); err != nil {
 		return err
 	}
-	s.id.founding, s.id.clusterID = true, rand.Text()
-	if err := s.id.dir.SetMember(false); err != nil {
+	s.id.Founding, s.id.ClusterID = true, rand.Text()
+	if err := s.id.Dir.SetMember(false); err != nil {
 		return err
 	}
-	if err := s.id.dir.SetCluster(s.id.clusterID); err != nil {
+	if err := s.id.Dir.SetCluster(s.id.ClusterID); err != nil {
 		return err
 	}
 	return s.ensureCertificate(ctx)

@@ -47,9 +47,9 @@ func (s *server) diagnose(context.Context) api.Diagnostics {
 
 // buildWarnings returns what a custom program loses compared with keyval.
 func (s *server) buildWarnings() []api.Warning {
-	all := slices.Clone(s.id.storeWarnings)
+	all := slices.Clone(s.storeWarnings)
 	if name := s.cfg.Transport.Name; !ports.IsBuiltin(s.plugs.Transports[name]) {
-		all = append(all, features.CheckTransport(name, s.id.transport)...)
+		all = append(all, features.CheckTransport(name, s.transport)...)
 	}
 	if err := node.CheckRaftVersion(); err != nil {
 		all = append(all, api.Warning{Code: api.WarningRaftVersion, Message: err.Error()})
@@ -100,7 +100,7 @@ type newestSnapshot struct {
 
 // checkSnapshots records which snapshot is the newest, and whether the next is due.
 func (s *server) checkSnapshots() {
-	list, err := s.id.snapshots.List()
+	list, err := s.id.Snapshots.List()
 	if err != nil {
 		return // the next attempt to take a snapshot reports the error
 	}
@@ -148,7 +148,7 @@ type overview struct {
 }
 
 func (s *server) newOverview() *overview {
-	self := node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr()}
+	self := node.Peer{ID: s.id.NodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr()}
 	return &overview{self: self, members: s.node.Cluster, peers: s.peers, last: new(doctor.Examination)}
 }
 

@@ -40,6 +40,6 @@ func (s *server) logConnected(ctx context.Context) {
 		}
 	}
 	if c := s.node.Cluster(); len(c.Members) > 1 {
-		s.log.Info(etcdConnected, "node", s.id.nodeID, "leader", c.Leader)
+		s.log.Info(etcdConnected, "node", s.id.NodeID, "leader", c.Leader)
 	}
 }

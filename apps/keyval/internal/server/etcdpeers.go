@@ -130,7 +130,7 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 		return err
 	}
 	// Another member that has the flag too must be able to ask this one. This one promises nothing.
-	s.gate.form(bootstrap.New(bootstrap.Config{ID: s.id.nodeID, Data: c.data}))
+	s.gate.form(bootstrap.New(bootstrap.Config{ID: s.id.NodeID, Data: c.data}))
 	var silent []string
 	for end := time.Now().Add(forceGrace); ; {
 		newest, rival := bootstrap.Greeting{Data: c.data}, ""
@@ -141,7 +141,7 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 				silent = append(silent, a.From)
 			case g.Data.Supersedes(newest.Data):
 				newest = g
-			case g.Expect == 0 && g.Data != (bootstrap.Data{}) && !c.data.Supersedes(g.Data) && g.ID < s.id.nodeID:
+			case g.Expect == 0 && g.Data != (bootstrap.Data{}) && !c.data.Supersedes(g.Data) && g.ID < s.id.NodeID:
 				rival = g.ID // of equal members with the flag, the first by name continues
 			}
 		}
@@ -233,20 +233,20 @@ func (s *server) runningEtcd(ctx context.Context, urls []string) []string {
 // forceNewCluster makes this node the only member of its cluster, as keyval recover does. The flag
 // tends to stay in configuration files, so it acts again only after a start without it.
 func (s *server) forceNewCluster(ctx context.Context) error {
-	dir := s.id.dir
+	dir := s.id.Dir
 	switch {
 	case dir == nil || !s.cfg.EtcdLayout:
 		return nil
 	case !s.cfg.ForceNewCluster:
 		return dir.SetForced(false)
-	case dir.Forced() && (s.conversion == nil || s.id.stateful):
+	case dir.Forced() && (s.conversion == nil || s.id.Stateful):
 		s.log.Warn("ignoring --force-new-cluster, which has already taken effect: remove it")
 		return nil
-	case s.conversion != nil && !s.id.stateful:
+	case s.conversion != nil && !s.id.Stateful:
 		if err := s.refuseIfSuperseded(ctx); err != nil {
 			return fmt.Errorf("--force-new-cluster: %w; %s is unchanged", err, s.cfg.Dir)
 		}
-	case s.id.stateful:
+	case s.id.Stateful:
 		if err := s.recoverAlone(ctx); err != nil {
 			return fmt.Errorf("--force-new-cluster: %w", err)
 		}
@@ -261,11 +261,11 @@ func (s *server) recoverAlone(ctx context.Context) error {
 	}
 	var others []string
 	for _, m := range state.Members {
-		if m.ID != s.id.nodeID {
+		if m.ID != s.id.NodeID {
 			others = append(others, m.RaftAddr)
 		}
 	}
-	if len(others) == 0 && len(state.Members) == 1 && state.ClusterID == s.id.clusterID && !s.id.lostLog {
+	if len(others) == 0 && len(state.Members) == 1 && state.ClusterID == s.id.ClusterID && !s.lostLog {
 		return nil
 	}
 	if len(state.Members) == len(others) {
@@ -274,50 +274,50 @@ func (s *server) recoverAlone(ctx context.Context) error {
 	if err := s.refuseIfLed(ctx, others); err != nil {
 		return err
 	}
-	newCA, err := ports.NeedsNewCA(s.id.dir.Path())
+	newCA, err := ports.NeedsNewCA(s.id.Dir.Path())
 	if err != nil {
 		return err
 	}
 	id := rand.Text()
-	if err := (datadir.Recovery{ClusterID: id, Index: state.Index, Term: state.Term}).Write(s.id.dir); err != nil {
+	if err := (datadir.Recovery{ClusterID: id, Index: state.Index, Term: state.Term}).Write(s.id.Dir); err != nil {
 		return err
 	}
-	if err := state.ForceNewCluster(id, node.Peer{ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr()}, s.id.snapshots); err != nil {
+	if err := state.ForceNewCluster(id, node.Peer{ID: s.id.NodeID, RaftAddr: s.cfg.peerRaftAddr()}, s.id.Snapshots); err != nil {
 		return err
 	}
 	if newCA {
-		if err := ports.ReplaceLostCA(s.id.dir.Path()); err != nil {
+		if err := ports.ReplaceLostCA(s.id.Dir.Path()); err != nil {
 			return err
 		}
 		s.log.Warn("this node had no CA key, so the cluster has a new CA: clients need it or new token files, and nodes a new join token", "ca", s.cfg.securityFolder().CA())
 	}
-	s.id.clusterID = id
+	s.id.ClusterID = id
 	s.log.Warn("this node is now the only member of a new cluster: writes that only the others had are lost, and they can join after keyval rejoin DIR", "cluster", id)
 	for _, name := range state.Archives {
 		s.log.Warn("an archive may have writes that this node lacks: if keyval archive list shows a later revision, restore it with keyval restore -access -archive URL -timeline ID",
 			"archive", name, "timeline", state.ClusterID, "revision", state.Revision)
 	}
-	if err := s.id.dir.Recover(id); err != nil {
+	if err := s.id.Dir.Recover(id); err != nil {
 		return err
 	}
-	timeline.RecordRecovery(s.id.dir.TimelineDir(), s.id.nodeID, id, state.Revision, s.log)
+	timeline.RecordRecovery(s.id.Dir.TimelineDir(), s.id.NodeID, id, state.Revision, s.log)
 	return nil
 }
 
 func (s *server) readStoredState() (*node.StoredState, error) {
-	all, err := s.id.snapshots.List()
+	all, err := s.id.Snapshots.List()
 	if err != nil {
 		return nil, err
 	}
 	if len(all) == 0 {
-		return node.ReadStoredState(nil, nil, s.id.store)
+		return node.ReadStoredState(nil, nil, s.id.Store)
 	}
-	meta, state, err := s.id.snapshots.Open(all[0].ID)
+	meta, state, err := s.id.Snapshots.Open(all[0].ID)
 	if err != nil {
 		return nil, err
 	}
 	defer state.Close() //nolint:errcheck // it is only read
-	return node.ReadStoredState(meta, state, s.id.store)
+	return node.ReadStoredState(meta, state, s.id.Store)
 }
 
 // refuseIfLed fails if the members at these Raft addresses have a leader without this node.
@@ -328,10 +328,10 @@ func (s *server) refuseIfLed(ctx context.Context, raftAddrs []string) (err error
 		return err
 	}
 	for _, r := range s.peers.Peek(ctx, s.cfg.peerAddrs(), membership.RequestTimeout) {
-		if r.ClusterID == s.id.clusterID && r.Leader != nil && r.Leader.ID != s.id.nodeID {
+		if r.ClusterID == s.id.ClusterID && r.Leader != nil && r.Leader.ID != s.id.NodeID {
 			return fmt.Errorf("the cluster is not lost, and %s leads it: start without the flag, or stop the other members first", r.Leader.ID)
 		}
-		if r.ClusterID == s.id.clusterID && s.id.lostLog {
+		if r.ClusterID == s.id.ClusterID && s.lostLog {
 			return fmt.Errorf("this node's Raft log is gone, but %s has its whole log: use the flag there instead, or stop %[1]s to give up the writes that only it has", r.Node.ID)
 		}
 	}

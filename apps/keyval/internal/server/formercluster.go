@@ -75,12 +75,12 @@ func strangerError(f *formerCluster) error {
 
 // isUnnamed reports whether the node's id is only a default, and was given at neither this start nor the first.
 func (s *server) isUnnamed() bool {
-	return s.cfg.Listing.DefaultName || s.cfg.ID == "" && s.id.nodeID == s.cfg.defaultID()
+	return s.cfg.Listing.DefaultName || s.cfg.ID == "" && s.id.NodeID == s.cfg.defaultID()
 }
 
 // mayJoin reports whether the node joins f by itself.
 func (s *server) mayJoin(f *formerCluster) bool {
-	return !s.isUnnamed() && cmp.Or(f.NodeID, s.id.nodeID) == s.id.nodeID
+	return !s.isUnnamed() && cmp.Or(f.NodeID, s.id.NodeID) == s.id.NodeID
 }
 
 // askCaller returns the cluster of a node that has called this one, or nil if the caller is a stranger.
@@ -105,7 +105,7 @@ func (s *server) askCaller(ctx context.Context, c *claim) *formerCluster {
 		return nil
 	}
 	isThisNode := func(m api.Member) bool {
-		return (m.ID == s.id.nodeID || s.isUnnamed()) && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort || s.cfg.NewHTTPPort)
+		return (m.ID == s.id.NodeID || s.isUnnamed()) && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort || s.cfg.NewHTTPPort)
 	}
 	at := slices.IndexFunc(theirs.Members, isThisNode)
 	if at < 0 || theirs.Members[at].Joining {
@@ -210,7 +210,7 @@ func (s *server) callVoters(ctx context.Context) {
 			continue
 		}
 		for _, m := range s.node.Cluster().Members {
-			if m.ID != s.id.nodeID && m.Role != node.RoleNonvoter {
+			if m.ID != s.id.NodeID && m.Role != node.RoleNonvoter {
 				s.caller.begin(m.ID, func() { _ = reachRaft(s.node, m.ID) }) // only the call matters
 			}
 		}
@@ -224,7 +224,7 @@ func (s *server) mayHaveLostData(ctx context.Context, r membership.Report) bool 
 		return true
 	}
 	isNew := r.Revision == 0 || r.Revision < skippedRevisions && time.Duration(r.UptimeSeconds)*time.Second < trialPeriod
-	members, _ := node.StoredMembers(s.id.store, s.id.snapshots) // the start reports any damage
+	members, _ := node.StoredMembers(s.id.Store, s.id.Snapshots) // the start reports any damage
 	isMember := func(id, addr string) bool {                     // without -id, a node that has lost its data goes by its address
 		return slices.ContainsFunc(members, func(m raft.Server) bool { return (string(m.ID) == id || id == addr) && string(m.Address) == addr })
 	}

@@ -21,33 +21,22 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/logcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
-// identity holds who the node is, and its state from earlier runs.
-type identity struct {
-	nodeID      string
-	logStore    string
-	clusterID   string
-	incarnation uint64
-	etcdID      uint64       // the id that the node had as a member of etcd; 0 for none
-	dir         *datadir.Dir // nil for an in-memory node
-	store       logstore.Store
-	closeStore  func() error     // may be called twice; nil for an in-memory node
-	monitors    wrapped.Monitors // of the store
-	snapshots   raft.SnapshotStore
-	transport   rafttransport.Transport
-	stateful    bool // has Raft state from an earlier run
-	lostLog     bool // has only its snapshot, from which it is to be recovered
-	volatile    bool // has a custom log store that keeps nothing
-	founding    bool // is founding a new cluster
-	joining     bool // is joining an existing cluster
-
-	storeWarnings []api.Warning // what a custom log store lacks
+// Self holds who the node is, and its state from earlier runs.
+type Self struct {
+	NodeID, ClusterID string
+	Incarnation       uint64
+	Dir               *datadir.Dir // nil for an in-memory node
+	Store             logstore.Store
+	Snapshots         raft.SnapshotStore
+	Stateful          bool // has Raft state from an earlier run
+	Volatile          bool // has a custom log store that keeps nothing
+	Founding          bool // is founding a new cluster
+	Joining           bool // is joining an existing cluster
 }
 
 // openStorage opens the data directory and the log store in it.
@@ -73,14 +62,14 @@ func (s *server) openStorage(context.Context) (err error) {
 		return dir.Close()
 	})
 	m := dir.Marker()
-	s.id = identity{nodeID: m.NodeID, logStore: m.LogStore, clusterID: m.ClusterID, incarnation: m.Incarnation, dir: dir}
+	s.id, s.logStore = Self{NodeID: m.NodeID, ClusterID: m.ClusterID, Incarnation: m.Incarnation, Dir: dir}, m.LogStore
 	if err := s.openCheckedLog(dir); err != nil {
 		return err
 	}
-	if s.id.snapshots, err = snapshots.OpenShared(dir.SnapshotBase(), s.log, dir.SetSharedSnapshots); err != nil {
+	if s.id.Snapshots, err = snapshots.OpenShared(dir.SnapshotBase(), s.log, dir.SetSharedSnapshots); err != nil {
 		return err
 	}
-	s.id.stateful, err = node.HasState(s.id.store, s.id.snapshots)
+	s.id.Stateful, err = node.HasState(s.id.Store, s.id.Snapshots)
 	opened = err == nil
 	return err
 }
@@ -91,10 +80,10 @@ func (s *server) openMemory() error {
 		return err
 	}
 	s.onClose(store.Close)
-	s.id = identity{
-		nodeID: cmp.Or(s.cfg.ID, s.cfg.defaultID()), logStore: backend.InMemory,
-		incarnation: 1 + mathrand.Uint64N(math.MaxUint64),
-		store:       store, snapshots: new(node.MemorySnapshots),
+	s.logStore = backend.InMemory
+	s.id = Self{
+		NodeID: cmp.Or(s.cfg.ID, s.cfg.defaultID()), Incarnation: 1 + mathrand.Uint64N(math.MaxUint64),
+		Store: store, Snapshots: new(node.MemorySnapshots),
 	}
 	return nil
 }
@@ -136,8 +125,8 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 	if err := s.checkContested(); err != nil {
 		return err
 	}
-	if id.stateful {
-		if id.clusterID == "" {
+	if id.Stateful {
+		if id.ClusterID == "" {
 			return fmt.Errorf("%s holds a Raft log, but its marker names no cluster: restore the marker, or run keyval rejoin %[1]s", shellword.Quote(s.cfg.Dir))
 		}
 		if err := s.ensureCertificate(ctx); err != nil {
@@ -145,14 +134,14 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		}
 		return s.checkJoinCluster(ctx)
 	}
-	if s.conversion == nil && id.dir != nil && id.dir.Converting() {
+	if s.conversion == nil && id.Dir != nil && id.Dir.Converting() {
 		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back or, if the other members run the cluster, run keyval rejoin -join ADDR %[1]s", shellword.Quote(s.cfg.Dir))
 	}
 	if s.conversion != nil && s.cfg.BootstrapExpect < 2 {
 		return s.foundFromEtcd(ctx)
 	}
-	if s.conversion == nil && id.dir != nil && id.dir.Marker().Joining {
-		id.clusterID = "" // the cluster that an earlier run found may have been replaced
+	if s.conversion == nil && id.Dir != nil && id.Dir.Marker().Joining {
+		id.ClusterID = "" // the cluster that an earlier run found may have been replaced
 	}
 	if err := s.listenForCluster(ctx); err != nil {
 		return err
@@ -167,7 +156,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		return cmdline.Usagef("a node cannot join a secured cluster through a Raft address, because it has no certificate yet: give the HTTP address of a node, as in keyval -join=HOST:PORT")
 	}
 	addrs := s.joinAddrs()
-	if id.dir != nil && id.dir.Marker().Member && !id.volatile && s.conversion == nil {
+	if id.Dir != nil && id.Dir.Marker().Member && !id.Volatile && s.conversion == nil {
 		if err := s.awaitLeader(ctx, addrs); err != nil {
 			return err
 		}
@@ -177,7 +166,7 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 			return err
 		}
 		if o.Found {
-			id.founding, id.clusterID = true, o.Cluster
+			id.Founding, id.ClusterID = true, o.Cluster
 			return s.ensureCertificate(ctx)
 		}
 	}
@@ -189,13 +178,13 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 	// A node without its log needs a new incarnation: it may have granted votes and acknowledged
 	// entries that it has forgotten. Renew also records that it is joining, so that it never founds
 	// a cluster, whatever happens next.
-	if id.dir != nil {
-		if err := id.dir.Renew(id.nodeID); err != nil {
+	if id.Dir != nil {
+		if err := id.Dir.Renew(id.NodeID); err != nil {
 			return err
 		}
-		id.incarnation = id.dir.Marker().Incarnation
+		id.Incarnation = id.Dir.Marker().Incarnation
 	}
-	id.joining = true
+	id.Joining = true
 	if err := s.ensureCertificate(ctx); err != nil {
 		return err
 	}
@@ -208,17 +197,17 @@ func (s *server) findCluster(ctx context.Context) (err error) {
 		}
 		addrs = s.joinAddrs()
 	}
-	if id.clusterID, err = s.peers.Find(ctx, addrs); err != nil || id.dir == nil {
+	if id.ClusterID, err = s.peers.Find(ctx, addrs); err != nil || id.Dir == nil {
 		return err
 	}
-	return id.dir.SetCluster(id.clusterID)
+	return id.Dir.SetCluster(id.ClusterID)
 }
 
 // checkJoinCluster rejects -join if it leads only to clusters other than the directory's. It does
 // not wait for nodes that are down, since a restarting node does not need -join.
 func (s *server) checkJoinCluster(ctx context.Context) error {
 	reports := s.peers.Peek(ctx, s.joinAddrs(), time.Second)
-	if hasCluster(reports, s.id.clusterID) {
+	if hasCluster(reports, s.id.ClusterID) {
 		return nil
 	}
 	if err := s.checkRivals(ctx, reports); err != nil {
@@ -230,7 +219,7 @@ func (s *server) checkJoinCluster(ctx context.Context) error {
 		} else if r.Leader != nil { // a leaderless node may be left over from before a recovery
 			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join; if that node has lost its data, this directory may be the only copy, so keep it and see keyval recover -h; "+
 				"only if the latter cluster has the data that you need, run keyval rejoin -join %[5]s %[1]s",
-				shellword.Quote(s.cfg.Dir), s.id.clusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID, joinArg(r.At))
+				shellword.Quote(s.cfg.Dir), s.id.ClusterID, strings.TrimPrefix(r.At, membership.RaftScheme), r.ClusterID, joinArg(r.At))
 		}
 	}
 	return nil
@@ -246,26 +235,26 @@ func (s *server) found() error {
 	if s.cfg.Nonvoter {
 		return cmdline.Usagef("-nonvoter is for joining, but this node would found a cluster, which needs a voter: list nodes of a cluster with -join, or omit -nonvoter")
 	}
-	id.founding = true
-	if id.dir == nil {
-		id.clusterID = rand.Text()
+	id.Founding = true
+	if id.Dir == nil {
+		id.ClusterID = rand.Text()
 		return nil
 	}
-	m := id.dir.Marker()
+	m := id.Dir.Marker()
 	if m.Joining {
 		return fmt.Errorf("%s belongs to a node that has not finished joining a cluster: start it with -join, or found another cluster in a new directory", s.cfg.Dir)
 	}
 	if m.Member {
-		return logcheck.Lost(id.dir, s.cfg.Dir)
+		return logcheck.Lost(id.Dir, s.cfg.Dir)
 	}
-	id.clusterID = rand.Text()
-	return id.dir.SetCluster(id.clusterID)
+	id.ClusterID = rand.Text()
+	return id.Dir.SetCluster(id.ClusterID)
 }
 
 // announce asks for admission before Raft runs on this node. The node must not acknowledge anything
 // until the leader has dropped the previous incarnation of its ID.
 func (s *server) announce(ctx context.Context) error {
-	if !s.id.joining {
+	if !s.id.Joining {
 		return nil
 	}
 	r := s.nodeConfig().Record()
@@ -277,7 +266,7 @@ func (s *server) announce(ctx context.Context) error {
 // votes, and a joining or restarting node has caught up.
 func (s *server) settle(ctx context.Context) error {
 	switch {
-	case s.id.founding:
+	case s.id.Founding:
 		if !s.await(ctx, s.node.CaughtUp) {
 			return ctx.Err()
 		}
@@ -285,12 +274,12 @@ func (s *server) settle(ctx context.Context) error {
 		if s.cfg.BootstrapExpect > 1 {
 			what = "founded the cluster; the other nodes will join it now"
 		}
-		s.log.Info(what, "cluster", s.id.clusterID)
-	case s.id.joining:
+		s.log.Info(what, "cluster", s.id.ClusterID)
+	case s.id.Joining:
 		if err := s.peers.JoinVia(ctx, s.joinAddrs(), s.node.Record()); err != nil {
 			return err
 		}
-		s.log.Info("joined the cluster", "cluster", s.id.clusterID)
+		s.log.Info("joined the cluster", "cluster", s.id.ClusterID)
 	}
 	// Without a quorum the node would never catch up.
 	ctx, cancel := context.WithTimeout(ctx, s.catchUpTimeout())
@@ -301,7 +290,7 @@ func (s *server) settle(ctx context.Context) error {
 		s.security.ReplaceJoinCertificate(ctx)
 	}
 	if s.cfg.Nonvoter && s.votes() {
-		s.log.Warn("this node remains a voter: -nonvoter applies only when a node first joins; use keyval members demote to remove its vote", "node", s.id.nodeID)
+		s.log.Warn("this node remains a voter: -nonvoter applies only when a node first joins; use keyval members demote to remove its vote", "node", s.id.NodeID)
 	}
 	return nil
 }
@@ -313,9 +302,9 @@ func (s *server) catchUpTimeout() time.Duration {
 
 // votes reports whether this incarnation of the node is a voter.
 func (s *server) votes() bool {
-	record, found := s.node.Registry().Member(s.id.nodeID)
-	return found && record.GetIncarnation() == s.id.incarnation &&
-		slices.ContainsFunc(s.node.Cluster().Members, func(m node.Member) bool { return m.ID == s.id.nodeID && m.Role != node.RoleNonvoter })
+	record, found := s.node.Registry().Member(s.id.NodeID)
+	return found && record.GetIncarnation() == s.id.Incarnation &&
+		slices.ContainsFunc(s.node.Cluster().Members, func(m node.Member) bool { return m.ID == s.id.NodeID && m.Role != node.RoleNonvoter })
 }
 
 // await polls until cond holds, and reports whether it does. It gives up when ctx is done or this
@@ -340,7 +329,7 @@ func (s *server) await(ctx context.Context, cond func() bool) bool {
 // markMember records in the data directory which ports use TLS, and that the node is a member. A founder
 // records the latter in [server.configure].
 func (s *server) markMember() error {
-	dir := s.id.dir
+	dir := s.id.Dir
 	if dir == nil {
 		return nil
 	}
@@ -352,7 +341,7 @@ func (s *server) markMember() error {
 
 func (s *server) transportConfig() rafttransport.Config {
 	c := rafttransport.Config{
-		ID: s.id.nodeID, Bind: s.cfg.RaftAddr, Advertise: s.cfg.RaftAdvertise, ClusterID: s.id.clusterID,
+		ID: s.id.NodeID, Bind: s.cfg.RaftAddr, Advertise: s.cfg.RaftAdvertise, ClusterID: s.id.ClusterID,
 		HTTPAddr: s.cfg.peerHTTPAddr(), Claims: &s.claims,
 		Arg: s.cfg.Transport.Arg, Logger: s.log.With("transport", s.cfg.Transport.Name),
 	}
@@ -362,17 +351,17 @@ func (s *server) transportConfig() rafttransport.Config {
 
 func (s *server) nodeConfig() node.Config {
 	c := node.Config{
-		ID: s.id.nodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr(),
-		ClusterID: s.id.clusterID, Incarnation: s.id.incarnation,
-		Store: s.id.store, Snapshots: s.id.snapshots, Transport: s.id.transport,
-		LogStoreName: s.id.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total, HoldHistory: s.cfg.EtcdLayout,
+		ID: s.id.NodeID, RaftAddr: s.cfg.peerRaftAddr(), HTTPAddr: s.cfg.peerHTTPAddr(),
+		ClusterID: s.id.ClusterID, Incarnation: s.id.Incarnation,
+		Store: s.id.Store, Snapshots: s.id.Snapshots, Transport: s.transport,
+		LogStoreName: s.logStore, Nonvoter: s.cfg.Nonvoter, MemoryBytes: s.limits.total, HoldHistory: s.cfg.EtcdLayout,
 		KeepSlowLeader:   s.cfg.KeepSlowLeader,
 		NoEarlyElections: s.cfg.NoEarlyElections,
 		MaxFormat:        s.cfg.MaxFormat,
 
-		EtcdID: s.id.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
+		EtcdID: s.etcdID, PeerURLs: s.cfg.Listing.PeerURLs, ClientURLs: s.cfg.Listing.ClientURLs,
 
-		Bootstrap: s.id.founding && s.conversion == nil,
+		Bootstrap: s.id.Founding && s.conversion == nil,
 		Timing:    s.cfg.timing(),
 		Logger:    s.log, OnFail: s.failUnlessVanished, OnRemoveSilent: s.auditSilent, OnCommit: s.counts.Commit,
 		OnEvent: s.timeline.Observe, OnChange: s.timeline.Change, OnPurge: s.purgeCopies,

@@ -68,7 +68,7 @@ func (s *server) whyForming() string {
 	default:
 		return s.gate.reason()
 	}
-	if s.id.stateful || s.hasAllExpected() {
+	if s.id.Stateful || s.hasAllExpected() {
 		return ""
 	}
 	return notFormed
@@ -121,7 +121,7 @@ func (s *server) serveProgram(w http.ResponseWriter, r *http.Request) {
 		s.gate.refuse(w, r)
 		return
 	}
-	if why := s.whyForming(); why != "" && !s.id.stateful && !s.waitedForOthers.Load() {
+	if why := s.whyForming(); why != "" && !s.id.Stateful && !s.waitedForOthers.Load() {
 		reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, why))
 		return
 	}

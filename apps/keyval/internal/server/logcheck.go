@@ -28,20 +28,20 @@ func (s *server) openCheckedLog(dir *datadir.Dir) error {
 			return err
 		}
 	}
-	s.id.volatile = (snapshot > 0 || m.Member) && s.isVolatile(dir)
-	if s.id.store, err = s.openGuarded(dir); err != nil {
+	s.id.Volatile = (snapshot > 0 || m.Member) && s.isVolatile(dir)
+	if s.id.Store, err = s.openGuarded(dir); err != nil {
 		return err
 	}
-	s.id.closeStore = sync.OnceValue(s.id.store.Close)
-	s.onClose(s.id.closeStore)
-	err = logcheck.Check(dir, s.cfg.Dir, s.id.store)
+	s.closeStore = sync.OnceValue(s.id.Store.Close)
+	s.onClose(s.closeStore)
+	err = logcheck.Check(dir, s.cfg.Dir, s.id.Store)
 	switch {
 	case !errors.Is(err, logcheck.ErrLost):
 		return err
 	case recovers:
-		s.id.lostLog = true
+		s.lostLog = true
 		s.log.Warn("this node's Raft log is gone, so --force-new-cluster continues from its snapshot, without the later writes", "dir", dir.LogDir())
-	case s.id.volatile:
+	case s.id.Volatile:
 		s.log.Warn("this log store keeps nothing when it is closed, so the node continues from its snapshot, and acknowledged writes may be lost", "log_store", m.LogStore)
 	default:
 		return err
@@ -71,7 +71,7 @@ func (s *server) isVolatile(dir *datadir.Dir) bool {
 // awaitLeader leaves a member without any state unchanged until a leader can admit it anew. Its log may be on a
 // disk that is not mounted yet, and be needed for a quorum.
 func (s *server) awaitLeader(ctx context.Context, addrs []string) error {
-	lost := logcheck.Lost(s.id.dir, s.cfg.Dir)
+	lost := logcheck.Lost(s.id.Dir, s.cfg.Dir)
 	if len(addrs) == 0 {
 		return lost
 	}
@@ -98,11 +98,11 @@ func (s *server) awaitLeader(ctx context.Context, addrs []string) error {
 
 // claimLog records whose the log is, so that no other can take its place.
 func (s *server) claimLog(context.Context) error {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return nil
 	}
-	if err := logcheck.Claim(s.id.dir, s.id.store); err != nil {
-		return fmt.Errorf("record the owner of the log: %w", s.id.dir.ExplainPermission(err))
+	if err := logcheck.Claim(s.id.Dir, s.id.Store); err != nil {
+		return fmt.Errorf("record the owner of the log: %w", s.id.Dir.ExplainPermission(err))
 	}
 	return nil
 }

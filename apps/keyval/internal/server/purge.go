@@ -14,7 +14,7 @@ const purgeReserve = 64 << 20
 // checkPurgeSpace returns an error if writing bytes to the snapshots may fill a disk, which would
 // stop the node.
 func (s *server) checkPurgeSpace(bytes uint64) error {
-	d := s.id.dir
+	d := s.id.Dir
 	if d == nil {
 		return nil
 	}
@@ -23,10 +23,10 @@ func (s *server) checkPurgeSpace(bytes uint64) error {
 
 // checkScrubSpace is checkPurgeSpace for writing to the log store.
 func (s *server) checkScrubSpace(bytes uint64) error {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return nil
 	}
-	return checkFree(s.id.dir.LogDir(), bytes+purgeReserve)
+	return checkFree(s.id.Dir.LogDir(), bytes+purgeReserve)
 }
 
 func checkFree(dir string, needed uint64) error {
@@ -38,7 +38,7 @@ func checkFree(dir string, needed uint64) error {
 
 // purgeCopies removes purged values from the copies of the log that the node itself does not use.
 func (s *server) purgeCopies(ctx context.Context) error {
-	dir := s.id.dir
+	dir := s.id.Dir
 	if dir == nil {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (s *server) purgeCopies(ctx context.Context) error {
 
 // purgeShadow scrubs a running shadow log store, and removes the files of any other.
 func (s *server) purgeShadow(ctx context.Context, dir *datadir.Dir) error {
-	if shadow := s.id.monitors.Shadow; shadow != nil {
+	if shadow := s.monitors.Shadow; shadow != nil {
 		if running, err := shadow.Scrub(ctx); running || err != nil {
 			return err
 		}

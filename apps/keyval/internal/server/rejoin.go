@@ -100,23 +100,23 @@ func joinArg(addr string) string {
 
 // logSetAside names the data from before a rejoin, in case the cluster never answers.
 func (s *server) logSetAside() {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return
 	}
-	if folder := s.id.dir.LastSetAside(); folder != "" {
+	if folder := s.id.Dir.LastSetAside(); folder != "" {
 		s.log.Info("this node's earlier data was set aside: if its cluster is lost for good, stop the node and run keyval recover on that folder", "dir", folder)
 	}
 }
 
 // keepRecord notes in the data directory how to reach the other members, whenever that changes.
 func (s *server) keepRecord(ctx context.Context) {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return
 	}
 	link, written, failed := s.cfg.link(), s.record, false
 	for {
 		if now, ok := s.currentRecord(link); ok && !reflect.DeepEqual(now, written) {
-			err := now.Write(s.id.dir.Path())
+			err := now.Write(s.id.Dir.Path())
 			if err == nil {
 				written = now
 			} else if !failed {
@@ -140,11 +140,11 @@ func (s *server) currentRecord(link rejoin.Link) (rejoin.Record, bool) {
 		return rejoin.Record{}, false
 	}
 	r := rejoin.Record{
-		Standing: datadir.Standing{ClusterID: s.id.clusterID, NodeID: s.id.nodeID, Incarnation: s.id.incarnation},
+		Standing: datadir.Standing{ClusterID: s.id.ClusterID, NodeID: s.id.NodeID, Incarnation: s.id.Incarnation},
 		Link:     link, ListenHTTP: s.cfg.HTTPAddr, ListenRaft: s.cfg.RaftAddr,
 	}
 	for _, m := range s.node.Cluster().Members {
-		if m.ID != s.id.nodeID {
+		if m.ID != s.id.NodeID {
 			r.HTTPAddrs, r.RaftAddrs = rejoin.Merge(r.HTTPAddrs, m.HTTPAddr), rejoin.Merge(r.RaftAddrs, m.RaftAddr)
 		}
 	}

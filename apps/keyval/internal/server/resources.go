@@ -107,7 +107,7 @@ func (s *server) usage() *api.Usage {
 	if ceiling := sizing.OpenFiles(); ceiling < math.MaxInt32 {
 		u.OpenFilesLimit = ceiling
 	}
-	if d := s.id.dir; d != nil {
+	if d := s.id.Dir; d != nil {
 		u.FreeBytes = datadir.Free(d.LogDir())
 		if free := datadir.Free(d.SnapshotsDir()); free != nil && (u.FreeBytes == nil || *free < *u.FreeBytes) {
 			u.FreeBytes = free
@@ -237,7 +237,7 @@ func (s *server) watchUsage(ctx context.Context) {
 	tick := time.NewTicker(usageInterval)
 	defer tick.Stop()
 	for {
-		s.disk.measure(s.id.dir)
+		s.disk.measure(s.id.Dir)
 		s.checkSnapshots()
 		s.requests.advance(s.countRequests(s.node.Status()))
 		usage, now := s.usage(), make(map[string]api.Warning)

@@ -36,11 +36,11 @@ var errSavedToken = errors.New("the cluster refuses the join token that keyval r
 
 // checkRestart lets a member start with the command line of its first start, or what is left of it.
 func (s *server) checkRestart(context.Context) error {
-	if !s.id.stateful {
+	if !s.id.Stateful {
 		return s.cfg.checkWithoutData()
 	}
 	c, unusable := s.cfg, s.cfg.checkFirstStart()
-	if (c.isSecured() || c.tokenErr != nil || s.security.UsedCA(s.id.store)) && !c.securityFolder().Exists() {
+	if (c.isSecured() || c.tokenErr != nil || s.security.UsedCA(s.id.Store)) && !c.securityFolder().Exists() {
 		if err := s.checkWithoutCA(); err != nil {
 			return err
 		}
@@ -143,18 +143,18 @@ func (s *server) openSecurity(context.Context) (err error) {
 	return nil
 }
 
-// forPorts returns what package ports needs to know of id.
-func (id *identity) forPorts() ports.Identity {
+// ForPorts returns what package ports needs to know of id.
+func (id *Self) ForPorts() ports.Identity {
 	p := ports.Identity{
-		Node:     nodecert.Node{Cluster: id.clusterID, ID: id.nodeID, Incarnation: id.incarnation},
-		Stateful: id.stateful, Founding: id.founding, Joining: id.joining, Store: id.store, Snapshots: id.snapshots,
+		Node:     nodecert.Node{Cluster: id.ClusterID, ID: id.NodeID, Incarnation: id.Incarnation},
+		Stateful: id.Stateful, Founding: id.Founding, Joining: id.Joining, Store: id.Store, Snapshots: id.Snapshots,
 	}
-	if id.dir != nil {
-		p.Dir, p.Member = id.dir.Path(), id.dir.Marker().Member
+	if id.Dir != nil {
+		p.Dir, p.Member = id.Dir.Path(), id.Dir.Marker().Member
 	}
 	return p
 }
 
 func (s *server) ensureCertificate(ctx context.Context) error {
-	return s.security.EnsureCertificate(ctx, s.id.forPorts())
+	return s.security.EnsureCertificate(ctx, s.id.ForPorts())
 }

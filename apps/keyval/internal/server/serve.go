@@ -31,11 +31,13 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/apps/keyval/internal/web/ui"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
+	"github.com/forkbikash/keyval/storage/wrapped"
 )
 
 // Serve runs a node until ctx is done, the node fails, or it is removed from its cluster. Removal
@@ -160,7 +162,15 @@ type server struct {
 	started   time.Time                       // precedes joining the cluster
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
 
-	id       identity
+	logStore      string
+	closeStore    func() error     // may be called twice; nil for an in-memory node
+	monitors      wrapped.Monitors // of the log store
+	storeWarnings []api.Warning    // what a custom log store lacks
+	lostLog       bool             // the node has only its snapshot, from which it is to be recovered
+	transport     rafttransport.Transport
+
+	id       Self
+	etcdID   uint64 // the id that the node had as a member of etcd; 0 for none
 	disk     diskUse
 	dir      dirWatch
 	space    *space.Monitor // nil until the API is served
@@ -245,18 +255,18 @@ func (s *server) logReady(stdout io.Writer) {
 	}
 	url := s.security.URL()
 	if s.cfg.Ready != "" {
-		s.log.Info(s.cfg.Ready, "node", s.id.nodeID, "url", url, "raft_addr", s.cfg.peerRaftAddr(), "log_store", s.id.logStore)
+		s.log.Info(s.cfg.Ready, "node", s.id.NodeID, "url", url, "raft_addr", s.cfg.peerRaftAddr(), "log_store", s.logStore)
 		return
 	}
 	s.log.Info("open the web page in a browser", "url", url+"/ui/")
-	_, _ = fmt.Fprintf(stdout, "keyval node %s serves %s (Raft %s, log store %s)\n", s.id.nodeID, url, s.cfg.peerRaftAddr(), s.id.logStore)
+	_, _ = fmt.Fprintf(stdout, "keyval node %s serves %s (Raft %s, log store %s)\n", s.id.NodeID, url, s.cfg.peerRaftAddr(), s.logStore)
 }
 
 func (s *server) logRemoved() error {
 	if s.cfg.HasEtcdFlags() {
-		s.log.Warn(etcdRemoved, "node", s.id.nodeID)
+		s.log.Warn(etcdRemoved, "node", s.id.NodeID)
 	}
-	s.log.Info("this node was removed from the cluster; to join again, "+s.rejoinAdvice(), "node", s.id.nodeID)
+	s.log.Info("this node was removed from the cluster; to join again, "+s.rejoinAdvice(), "node", s.id.NodeID)
 	return nil
 }
 
@@ -350,8 +360,8 @@ func listenAdvice(err error) string {
 
 // serveHTTP serves through the gate, so that the node can report its status while it starts.
 func (s *server) serveHTTP(context.Context) error {
-	s.gate = newGate(s.id.nodeID, s.cfg.Systemd, s.security.AcceptsGreeting)
-	if err := s.security.Load(s.id.forPorts(), s.gate.wait); err != nil {
+	s.gate = newGate(s.id.NodeID, s.cfg.Systemd, s.security.AcceptsGreeting)
+	if err := s.security.Load(s.id.ForPorts(), s.gate.wait); err != nil {
 		return err
 	}
 	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
@@ -384,7 +394,7 @@ func (s *server) openTransport(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.id.transport = t
+	s.transport = t
 	if name := s.cfg.Transport.Name; !ports.IsBuiltin(s.plugs.Transports[name]) {
 		s.log.Warn("unless this custom transport checks Config.ClusterID, two clusters can mix their data if one has members of an older release, or if the transport changes requests: run the conformance kit with Strict, or see its rule other-cluster", "transport", name)
 	}
@@ -392,7 +402,7 @@ func (s *server) openTransport(context.Context) error {
 	s.onClose(s.reach.close) // runs after the transport is closed, which ends its probes
 	s.onClose(s.caller.close)
 	s.onClose(t.Close)
-	return s.security.UseTransport(t, s.id.forPorts())
+	return s.security.UseTransport(t, s.id.ForPorts())
 }
 
 func (s *server) openNode(context.Context) error {
@@ -415,11 +425,11 @@ func (s *server) openNode(context.Context) error {
 
 // startTasks starts the background tasks: membership, state comparison, usage and encryption steps.
 func (s *server) startTasks(context.Context) error {
-	_, recovered := datadir.ReadRecovery(s.id.dir)
+	_, recovered := datadir.ReadRecovery(s.id.Dir)
 	k := &membership.Keeper{
 		Node: s.node, Client: s.peers, Addrs: s.joinAddrs(),
 		LeaderTimeout: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),
-		Restarted:     s.id.stateful, Recovered: recovered, OnRival: s.onRival,
+		Restarted:     s.id.Stateful, Recovered: recovered, OnRival: s.onRival,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

@@ -86,8 +86,8 @@ func TestDefaultLogStore(t *testing.T) {
 		if err := errors.Join(s.openStorage(t.Context()), s.close()); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}
-		if s.id.logStore != step.want {
-			t.Errorf("%s: got %s, want %s", step.name, s.id.logStore, step.want)
+		if s.logStore != step.want {
+			t.Errorf("%s: got %s, want %s", step.name, s.logStore, step.want)
 		}
 	}
 }

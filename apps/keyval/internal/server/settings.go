@@ -44,11 +44,11 @@ func (s *server) isFounder() bool {
 	if s.conversion != nil {
 		return false
 	}
-	if s.id.founding || s.id.dir == nil {
-		return s.id.founding
+	if s.id.Founding || s.id.Dir == nil {
+		return s.id.Founding
 	}
-	m := s.id.dir.Marker()
-	return s.id.stateful && !m.Member && !m.Joining && len(s.node.Cluster().Members) == 1
+	m := s.id.Dir.Marker()
+	return s.id.Stateful && !m.Member && !m.Joining && len(s.node.Cluster().Members) == 1
 }
 
 // configure applies the founding settings to a cluster that this node founds. No requests are served, and
@@ -69,10 +69,10 @@ func (s *server) configure(ctx context.Context) error {
 			}
 		}
 	}
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return nil
 	}
-	return s.id.dir.SetMember(true)
+	return s.id.Dir.SetMember(true)
 }
 
 // compactedReadable is [api.Diagnostics.CompactedReadable].

@@ -17,16 +17,16 @@ import (
 // it says which members must start, and returns once there is a leader or the node stops.
 func (s *server) reportMissingLeader(ctx context.Context, stdout io.Writer) {
 	c := s.node.Cluster()
-	needed := neededVoters(s.id.nodeID, c.Members)
+	needed := neededVoters(s.id.NodeID, c.Members)
 	if c.Leader != "" || needed == "" || s.node.Halted() != nil {
 		return
 	}
 	report := func(text string) {
 		if s.cfg.Ready != "" { // such a node only logs
-			s.log.Info("this node "+text, "node", s.id.nodeID)
+			s.log.Info("this node "+text, "node", s.id.NodeID)
 			return
 		}
-		_, _ = fmt.Fprintln(stdout, "keyval node", s.id.nodeID, text)
+		_, _ = fmt.Fprintln(stdout, "keyval node", s.id.NodeID, text)
 	}
 	report("has no leader, and refuses requests until a majority is up: waiting for " + needed)
 	for s.node.Cluster().Leader == "" {

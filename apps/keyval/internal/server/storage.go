@@ -96,7 +96,7 @@ func (s *server) checkExtensions(dir *datadir.Dir) error {
 func (s *server) wrappedBy(wrappers wrapped.Options) func(logstore.Opener) logstore.Opener {
 	return func(open logstore.Opener) logstore.Opener {
 		return func(dir string, o logstore.Options) (store logstore.Store, err error) {
-			store, s.id.monitors, err = wrapped.Open(s.checkingFeatures(open), dir, o, wrappers)
+			store, s.monitors, err = wrapped.Open(s.checkingFeatures(open), dir, o, wrappers)
 			return store, err
 		}
 	}
@@ -106,8 +106,8 @@ func (s *server) wrappedBy(wrappers wrapped.Options) func(logstore.Opener) logst
 func (s *server) checkingFeatures(open logstore.Opener) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
 		store, err := open(dir, o)
-		if err == nil && !s.plugs.IsBuiltin(s.id.logStore) {
-			s.id.storeWarnings = features.CheckLogStore(s.id.logStore, store, s.cfg.AutoRejoin)
+		if err == nil && !s.plugs.IsBuiltin(s.logStore) {
+			s.storeWarnings = features.CheckLogStore(s.logStore, store, s.cfg.AutoRejoin)
 		}
 		return store, err
 	}
@@ -159,10 +159,10 @@ func (s *server) tryShadow(dir string) error {
 
 // shadowStatus returns nil if there is no shadow log store.
 func (s *server) shadowStatus() *api.Shadow {
-	if s.id.monitors.Shadow == nil {
+	if s.monitors.Shadow == nil {
 		return nil
 	}
-	r := s.id.monitors.Shadow.Report()
+	r := s.monitors.Shadow.Report()
 	status := &api.Shadow{
 		LogStore: s.cfg.Shadow.Name,
 		On:       r.Off == "", Reason: r.Off,
@@ -220,7 +220,7 @@ func (s *server) checks() []node.Check {
 		return vanished
 	}
 	checks := append(s.formed(), s.hasKey()...)
-	if s.id.monitors.Stall == nil {
+	if s.monitors.Stall == nil {
 		return checks
 	}
 	if err := s.checkLogStore(); err != nil {
@@ -245,7 +245,7 @@ func (s *server) hasKey() []node.Check {
 
 // checkLogStore returns an error while a call to the log store hangs.
 func (s *server) checkLogStore() error {
-	if detector := s.id.monitors.Stall; detector != nil {
+	if detector := s.monitors.Stall; detector != nil {
 		return detector.Err()
 	}
 	return nil

@@ -21,10 +21,10 @@ import (
 // node replays its log.
 func (s *server) loadTimeline() {
 	dir := ""
-	if s.id.dir != nil {
-		dir = s.id.dir.TimelineDir()
+	if s.id.Dir != nil {
+		dir = s.id.Dir.TimelineDir()
 	}
-	s.timeline.Load(s.id.nodeID, dir, s.log)
+	s.timeline.Load(s.id.NodeID, dir, s.log)
 	s.onClose(func() error {
 		s.timeline.Close(s.failure)
 		return nil
@@ -164,6 +164,6 @@ func (c *timelineCollector) ask(ctx context.Context, m node.Peer, q api.Timeline
 
 // RoundTrip sends a request that only a node of this cluster serves.
 func (c *timelineCollector) RoundTrip(r *http.Request) (*http.Response, error) {
-	r.Header.Set(api.HeaderCluster, c.s.id.clusterID)
+	r.Header.Set(api.HeaderCluster, c.s.id.ClusterID)
 	return c.s.peers.RoundTrip(r)
 }

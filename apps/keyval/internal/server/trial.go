@@ -54,18 +54,18 @@ func (s *server) contents() string {
 
 // beginTrial puts a cluster on trial if this node has just founded it alone.
 func (s *server) beginTrial(ctx context.Context) error {
-	if !s.id.founding || s.conversion != nil || s.cfg.ForceNewCluster || s.cfg.BootstrapExpect > 1 {
+	if !s.id.Founding || s.conversion != nil || s.cfg.ForceNewCluster || s.cfg.BootstrapExpect > 1 {
 		return nil
 	}
 	if !s.await(ctx, s.node.CaughtUp) {
 		return ctx.Err()
 	}
-	s.claims.trial = &trial{ClusterID: s.id.clusterID, Began: time.Now(), Contents: s.contents()}
+	s.claims.trial = &trial{ClusterID: s.id.ClusterID, Began: time.Now(), Contents: s.contents()}
 	return s.saveTrial()
 }
 
 func (s *server) saveTrial() error {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return nil
 	}
 	b, err := json.Marshal(s.claims.trial)
@@ -75,16 +75,16 @@ func (s *server) saveTrial() error {
 	return files.WriteFile(s.file(trialName), b)
 }
 
-func (s *server) file(name string) string { return filepath.Join(s.id.dir.Path(), name) }
+func (s *server) file(name string) string { return filepath.Join(s.id.Dir.Path(), name) }
 
 // checkContested resumes a trial, and refuses to start a node that watchClaims has stopped, since supervisors
 // restart it. If the operator has deleted the file that says so, the trial is over.
 func (s *server) checkContested() error {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return nil
 	}
 	var t trial
-	if b, err := os.ReadFile(s.file(trialName)); err != nil || json.Unmarshal(b, &t) != nil || t.ClusterID != s.id.clusterID {
+	if b, err := os.ReadFile(s.file(trialName)); err != nil || json.Unmarshal(b, &t) != nil || t.ClusterID != s.id.ClusterID {
 		t = trial{}
 	}
 	why, err := os.ReadFile(s.file(contestedName))
@@ -120,13 +120,13 @@ func (s *server) watchClaims(ctx context.Context) {
 		if f == nil || f.ID != "" && f.ID != c.cluster || ctx.Err() != nil || wanted() {
 			continue
 		}
-		inUse := f.led && f.NodeID == s.id.nodeID // under another id, it may list an earlier node at these addresses
+		inUse := f.led && f.NodeID == s.id.NodeID // under another id, it may list an earlier node at these addresses
 		if f.ID = c.cluster; inUse || time.Since(t.Began) < trialPeriod || s.contents() == t.Contents {
 			s.giveWay(c.peer, f)
 			return
 		}
 	}
-	if s.id.dir != nil {
+	if s.id.Dir != nil {
 		if err := os.Remove(s.file(trialName)); err != nil {
 			s.log.Warn("cannot record that this cluster has grown or was restored", "error", err)
 		}
@@ -148,7 +148,7 @@ func (s *server) giveWay(peer string, f *formerCluster) {
 		t.Rejoin = f
 	}
 	switch {
-	case s.id.dir != nil:
+	case s.id.Dir != nil:
 		err := files.WriteFile(s.file(contestedName), []byte(why))
 		if err == nil {
 			err = s.saveTrial()
@@ -171,7 +171,7 @@ func (e *contestedError) Error() string { return e.text }
 
 // contested returns the error that ends the node. former is nil if clients have written to the node.
 func (s *server) contested(why string, former *formerCluster) error {
-	if s.id.dir != nil {
+	if s.id.Dir != nil {
 		const advice = "%s: mount its disk, if it has one; or else save what clients have written here with keyval log backup -file FILE %s, " +
 			"run keyval rejoin -join ADDR %[2]s with the client address of a node of that cluster, and start again; to keep the new cluster, delete %s"
 		why = fmt.Sprintf(advice, why, shellword.Quote(s.cfg.Dir), shellword.Quote(s.file(contestedName)))

@@ -48,8 +48,8 @@ func (c fakeCaller) RoundTrip(*http.Request) (*http.Response, error) {
 func TestTrial(t *testing.T) {
 	const old = trialPeriod + time.Minute
 	write := command.Write(command.Put([]byte("k"), []byte("v")))
-	unnamed := func(s *server) { s.id.nodeID = s.cfg.defaultID() }
-	givenDefault := func(s *server) { s.cfg.ID, s.id.nodeID = s.cfg.defaultID(), s.cfg.defaultID() }
+	unnamed := func(s *server) { s.id.NodeID = s.cfg.defaultID() }
+	givenDefault := func(s *server) { s.cfg.ID, s.id.NodeID = s.cfg.defaultID(), s.cfg.defaultID() }
 	listsDefault := func(c *fakeCaller) { c.Members[0].ID = "a:2" }
 	for name, tt := range map[string]struct {
 		age    time.Duration
@@ -134,7 +134,7 @@ func TestTrial(t *testing.T) {
 
 // A node has stopped for want of an id, and restarts with one.
 func TestContestedNodeRejoinsOnlyUnderListedID(t *testing.T) {
-	s := &server{cfg: Config{ID: "a"}, id: identity{nodeID: "a"}}
+	s := &server{cfg: Config{ID: "a"}, id: Self{NodeID: "a"}}
 	for listed, want := range map[string]bool{"a": true, "z": false} {
 		if err := s.contested("claimed", &formerCluster{NodeID: listed}); (toRejoin(err) != nil) != want {
 			t.Errorf("listed as %s: got %v, want a rejoin: %t", listed, err, want)
@@ -151,7 +151,7 @@ func onTrial(t *testing.T, caller fakeCaller) *server {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = dir.Close() }) // the test is over
-	s.id = identity{nodeID: "a", clusterID: "new", dir: dir, founding: true}
+	s.id = Self{NodeID: "a", ClusterID: "new", Dir: dir, Founding: true}
 	s.peers = &membership.Client{HTTP: &http.Client{Transport: caller}}
 	if err := s.beginTrial(t.Context()); err != nil {
 		t.Fatal(err)

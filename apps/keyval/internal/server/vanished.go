@@ -40,7 +40,7 @@ type dirWatch struct {
 // watchDir starts a task that halts the node when its data directory vanishes. It first calls leave,
 // which must end the tasks that act as a member.
 func (s *server) watchDir(ctx context.Context, start func(func()), leave func()) {
-	if s.id.dir == nil {
+	if s.id.Dir == nil {
 		return
 	}
 	s.dir.found = make(chan struct{})
@@ -57,7 +57,7 @@ func (s *server) watchDir(ctx context.Context, start func(func()), leave func())
 		leave()
 		s.node.Halt(errVanished)
 		// An engine's background work must not touch a directory that has replaced its own.
-		_ = s.id.closeStore() // it has nothing left to save
+		_ = s.closeStore() // it has nothing left to save
 		s.watchOthers(ctx)
 	})
 }
@@ -67,11 +67,11 @@ func (s *server) watchDir(ctx context.Context, start func(func()), leave func())
 func (s *server) watchOthers(ctx context.Context) {
 	var addrs []string
 	for _, m := range s.node.Cluster().Members {
-		if m.ID != s.id.nodeID {
+		if m.ID != s.id.NodeID {
 			addrs = append(addrs, s.peers.AddrOf(node.Peer{RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr}))
 		}
 	}
-	continues := func(r membership.Report) bool { return r.Removed || r.ClusterID == s.id.clusterID && r.Leader != nil }
+	continues := func(r membership.Report) bool { return r.Removed || r.ClusterID == s.id.ClusterID && r.Leader != nil }
 	for len(addrs) > 0 && tick.Wait(ctx, dirCheckInterval) {
 		if slices.ContainsFunc(s.peers.Peek(ctx, addrs, 2*dirCheckInterval), continues) {
 			s.node.NoteLeader()
@@ -85,7 +85,7 @@ func (s *server) dirVanished() bool {
 	if !w.started.Load() || w.report.Load() != nil {
 		return w.report.Load() != nil
 	}
-	lost := cmp.Or(s.id.monitors.Files.CheckFiles(), s.id.dir.CheckMarker())
+	lost := cmp.Or(s.monitors.Files.CheckFiles(), s.id.Dir.CheckMarker())
 	if lost == nil {
 		return false
 	}
