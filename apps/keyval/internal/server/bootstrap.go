@@ -4,27 +4,17 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net"
 	"net/http"
-	"net/url"
-	"slices"
-	"strings"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
-	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/rafttransport"
 )
-
-// bootstrapPath is where nodes without a cluster exchange greetings.
-const bootstrapPath = "/bootstrap"
 
 // form runs the bootstrap protocol with the nodes that started together with this one. It returns
 // once there is a cluster for this node to found or join.
@@ -65,7 +55,7 @@ func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, e
 	n := bootstrap.New(c)
 	s.gate.form(n)
 	greetAll := func(ctx context.Context, g bootstrap.Greeting) []bootstrap.Answer {
-		return greetPeers(ctx, s.peers, addrs, g)
+		return s.peers.Greet(ctx, addrs, g)
 	}
 	return n.Run(ctx, greetAll, func(why string) {
 		s.gate.wait(why)
@@ -73,66 +63,12 @@ func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, e
 	})
 }
 
-// greetPeers greets all nodes at addrs concurrently.
-func greetPeers(ctx context.Context, peers *membership.Client, addrs []string, g bootstrap.Greeting) []bootstrap.Answer {
-	addrs = peers.Resolve(ctx, addrs)
-	answers := make([]bootstrap.Answer, len(addrs))
-	var asking sync.WaitGroup
-	for i, addr := range addrs {
-		asking.Go(func() { answers[i] = greet(ctx, peers, addr, g) })
-	}
-	asking.Wait()
-	// The node reports the first error as its reason for waiting.
-	slices.SortStableFunc(answers, func(a, b bootstrap.Answer) int { return byRelevance(a.Err, b.Err) })
-	return answers
-}
-
-// errNoQuorum is why a node without data waits for a cluster that has no leader.
-var errNoQuorum = errors.New("no leader can be reached, and an empty node cannot restore a lost quorum: " +
-	"start the members that have their data or, if a majority is lost for good, see keyval recover -h")
-
-// plainJoinError returns what an operator needs to know of a failed request to another node.
-func plainJoinError(err error) error {
-	if u := (*url.Error)(nil); errors.As(err, &u) {
-		return address.PlainError(u.Err)
-	}
-	if membership.NoLeader(err) {
-		return errNoQuorum
-	}
-	return err
-}
-
-// byRelevance orders the errors of nodes that answered before those of the network: that one node is
-// down must not hide why another rejects this one. Nodes that are waiting too come last.
-func byRelevance(a, b error) int {
-	rank := func(err error) int {
-		switch {
-		case membership.Starting(err), certs.CausedByPlaceholder(err):
-			return 2
-		case errors.As(plainJoinError(err), new(net.Error)):
-			return 1
-		}
-		return 0
-	}
-	return rank(a) - rank(b)
-}
-
 // joinFailed makes the errors of an attempt to join part of the reason why the node is not ready.
 func (s *server) joinFailed(errs []error) {
-	err := plainJoinError(slices.MinFunc(errs, byRelevance))
-	if s.gate.retry(err.Error()) && errors.Is(err, errNoQuorum) {
+	err := membership.MostRelevant(errs)
+	if s.gate.retry(err.Error()) && errors.Is(err, membership.ErrNoQuorum) {
 		s.log.Info("this node is waiting to join", "reason", err)
 	}
-}
-
-func greet(ctx context.Context, peers *membership.Client, addr string, g bootstrap.Greeting) bootstrap.Answer {
-	a := bootstrap.Answer{From: strings.TrimPrefix(addr, membership.RaftScheme)}
-	a.Err = peers.Call(ctx, membership.RequestTimeout, http.MethodPost, addr, bootstrapPath, g, &a.Greeting)
-	if errors.As(a.Err, new(*membership.Refusal)) { // the node is already serving, so it has no such path
-		a.Cluster, a.Err = peers.ClusterID(ctx, addr)
-	}
-	a.Err = plainJoinError(a.Err)
-	return a
 }
 
 // askUnlessGone asks to join the cluster that this node has found. It returns
@@ -150,7 +86,7 @@ func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequ
 	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
 		return err
 	}
-	if bootstrap.ClusterLost(greetPeers(ctx, s.peers, s.joinAddrs(), bootstrap.Greeting{})) {
+	if bootstrap.ClusterLost(s.peers.Greet(ctx, s.joinAddrs(), bootstrap.Greeting{})) {
 		return membership.ErrClusterGone
 	}
 	return err

@@ -135,7 +135,7 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 	for end := time.Now().Add(forceGrace); ; {
 		newest, rival := bootstrap.Greeting{Data: c.data}, ""
 		silent = nil
-		for _, a := range greetPeers(ctx, s.peers, s.joinAddrs(), bootstrap.Greeting{}) {
+		for _, a := range s.peers.Greet(ctx, s.joinAddrs(), bootstrap.Greeting{}) {
 			switch g := a.Greeting; {
 			case a.Err != nil:
 				silent = append(silent, a.From)

@@ -86,7 +86,7 @@ func (s *server) awaitLeader(ctx context.Context, addrs []string) error {
 	err := s.peers.Retry(ctx, addrs, func(addr string) error {
 		status, err := s.peers.Status(ctx, addr)
 		if err == nil && status.Leader == nil {
-			return errNoQuorum
+			return membership.ErrNoQuorum
 		}
 		return err
 	})

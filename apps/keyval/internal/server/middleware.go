@@ -11,6 +11,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/hostcheck"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/httpapi"
 )
@@ -60,7 +61,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set(api.HeaderNode, g.node)
 	w.Header().Set("Cache-Control", "no-store")
-	if n := g.forming.Load(); n != nil && r.URL.Path == bootstrapPath && g.greets(r) {
+	if n := g.forming.Load(); n != nil && r.URL.Path == membership.BootstrapPath && g.greets(r) {
 		serveGreeting(n, w, r)
 		return
 	}

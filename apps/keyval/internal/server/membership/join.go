@@ -7,13 +7,20 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 	"unicode"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node"
@@ -204,4 +211,64 @@ func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string
 // dropped reports whether the peer accepted the connection and closed it without responding.
 func dropped(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF)
+}
+
+// BootstrapPath is where nodes without a cluster exchange greetings.
+const BootstrapPath = "/bootstrap"
+
+// Greet greets all nodes at addrs concurrently.
+func (c *Client) Greet(ctx context.Context, addrs []string, g bootstrap.Greeting) []bootstrap.Answer {
+	addrs = c.Resolve(ctx, addrs)
+	answers := make([]bootstrap.Answer, len(addrs))
+	var asking sync.WaitGroup
+	for i, addr := range addrs {
+		asking.Go(func() { answers[i] = c.greet(ctx, addr, g) })
+	}
+	asking.Wait()
+	// The node reports the first error as its reason for waiting.
+	slices.SortStableFunc(answers, func(a, b bootstrap.Answer) int { return byRelevance(a.Err, b.Err) })
+	return answers
+}
+
+func (c *Client) greet(ctx context.Context, addr string, g bootstrap.Greeting) bootstrap.Answer {
+	a := bootstrap.Answer{From: strings.TrimPrefix(addr, RaftScheme)}
+	a.Err = c.Call(ctx, RequestTimeout, http.MethodPost, addr, BootstrapPath, g, &a.Greeting)
+	if errors.As(a.Err, new(*Refusal)) { // the node is already serving, so it has no such path
+		a.Cluster, a.Err = c.ClusterID(ctx, addr)
+	}
+	a.Err = plainJoinError(a.Err)
+	return a
+}
+
+// ErrNoQuorum is why a node without data waits for a cluster that has no leader.
+var ErrNoQuorum = errors.New("no leader can be reached, and an empty node cannot restore a lost quorum: " +
+	"start the members that have their data or, if a majority is lost for good, see keyval recover -h")
+
+// MostRelevant returns what an operator most needs to know of the errors of one attempt to join.
+func MostRelevant(errs []error) error { return plainJoinError(slices.MinFunc(errs, byRelevance)) }
+
+// plainJoinError returns what an operator needs to know of a failed request to another node.
+func plainJoinError(err error) error {
+	if u := (*url.Error)(nil); errors.As(err, &u) {
+		return address.PlainError(u.Err)
+	}
+	if NoLeader(err) {
+		return ErrNoQuorum
+	}
+	return err
+}
+
+// byRelevance orders the errors of nodes that answered before those of the network: that one node is
+// down must not hide why another rejects this one. Nodes that are waiting too come last.
+func byRelevance(a, b error) int {
+	rank := func(err error) int {
+		switch {
+		case Starting(err), certs.CausedByPlaceholder(err):
+			return 2
+		case errors.As(plainJoinError(err), new(net.Error)):
+			return 1
+		}
+		return 0
+	}
+	return rank(a) - rank(b)
 }

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -154,5 +156,12 @@ func TestDropped(t *testing.T) {
 	}
 	if dropped(syscall.ECONNREFUSED) {
 		t.Error("a refused connection is taken for one that was dropped")
+	}
+}
+
+func TestWaitingNodeDoesNotHideLostQuorum(t *testing.T) {
+	waiting := &url.Error{Op: "Post", Err: pinned.ErrNotReady}
+	if byRelevance(ErrNoQuorum, waiting) >= 0 {
+		t.Errorf("%q does not come before %q", ErrNoQuorum, waiting)
 	}
 }
