@@ -6,18 +6,22 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/identity"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/storage/guard"
 )
 
@@ -69,7 +73,7 @@ func autoRejoin(ctx context.Context, c Config, p backend.Table, log *slog.Logger
 	if err := checkRoomForCopy(dir); err != nil {
 		return err
 	}
-	r := rejoin.Request{Dir: dir, Record: c.withJoinAddrs(rejoin.ReadRecord(c.Dir)), Plugs: p, Token: c.JoinToken, IfMember: true}
+	r := rejoin.Request{Dir: dir, Record: rejoin.ReadRecord(c.Dir).With(c.joinAddrs()), Plugs: p, Token: c.JoinToken, IfMember: true}
 	r.Record.Link = c.link()
 	found, err := rejoin.Find(ctx, r)
 	switch {
@@ -102,4 +106,37 @@ func checkRoomForCopy(dir *datadir.Dir) error {
 		}
 	}
 	return nil
+}
+
+// rejoinFormer prepares a stopped node to join f, and returns the configuration to start with. It changes
+// nothing until f has a leader.
+func rejoinFormer(ctx context.Context, c Config, p backend.Table, log *slog.Logger, f *identity.FormerCluster) (_ Config, err error) {
+	if c.InMemory() {
+		f.Join(&c.Seeds, c.PeerPort && !c.isSecured())
+		return c, nil
+	}
+	dir, err := datadir.OpenDamaged(c.Dir, false)
+	if err != nil {
+		return c, err
+	}
+	defer func() { err = errors.Join(err, dir.Discard()) }()
+	log.Warn("this node has founded a cluster by mistake, and no client has written to it: it rejoins its former cluster once that has a leader; if that cluster has lost its quorum for good, run keyval recover on a member that has its data; to keep the new cluster, stop the node and delete the file",
+		"cluster", f.ID, "file", filepath.Join(dir.Path(), identity.ContestedName))
+	c.Systemd.notify("STATUS=waiting for a leader of cluster " + f.ID)
+	record := rejoin.Record{HTTPAddrs: f.HTTPAddrs, RaftAddrs: f.RaftAddrs, Link: c.link()}
+	for {
+		found, err := rejoin.Find(ctx, rejoin.Request{Dir: dir, Record: record, Plugs: p, Token: c.JoinToken})
+		switch {
+		case rejoin.ClusterLost(err) && tick.Wait(ctx, time.Second):
+			continue
+		case err != nil:
+			return c, err
+		case found.Leader.ClusterID != f.ID:
+			return c, fmt.Errorf("the leader %s belongs to another cluster, %s", found.Leader.Node.ID, found.Leader.ClusterID)
+		case found.NeedsToken():
+			return c, errors.New("this node has neither the CA key nor a join token")
+		}
+		_, err = found.Apply(false)
+		return c, err
+	}
 }

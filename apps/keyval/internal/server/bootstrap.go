@@ -16,80 +16,12 @@ import (
 	"github.com/forkbikash/keyval/rafttransport"
 )
 
-// form runs the bootstrap protocol with the nodes that started together with this one. It returns
-// once there is a cluster for this node to found or join.
-func (s *server) form(ctx context.Context, addrs []string) (bootstrap.Outcome, error) {
-	id := &s.id
-	c := bootstrap.Config{
-		ID: id.NodeID, Incarnation: id.Incarnation, Expect: s.cfg.BootstrapExpect, Token: s.cfg.ClusterToken,
-		Keep: func(string) error { return nil },
-	}
-	if id.Dir != nil {
-		// A node that is already joining has run this before. Its promise still holds, and the
-		// others know it by its incarnation.
-		if !id.Dir.Marker().Joining {
-			if err := id.Dir.Renew(id.NodeID); err != nil {
-				return bootstrap.Outcome{}, err
-			}
-		}
-		m := id.Dir.Marker()
-		id.Incarnation = m.Incarnation
-		c.Incarnation, c.Promised, c.Keep = m.Incarnation, m.ClusterID, id.Dir.SetCluster
-	}
-	if s.conversion != nil {
-		c.Data, c.Contradicts = s.conversion.data, s.conversion.contradicts
-		c.Keep = func(cluster string) error {
-			if err := id.Dir.KeepEtcd(); err != nil {
-				s.fail(err)
-				return err
-			}
-			return id.Dir.SetCluster(cluster)
-		}
-	}
-	if err := s.ensureCertificate(ctx); err != nil {
-		return bootstrap.Outcome{}, err
-	}
-	if err := s.listenForPeers(); err != nil {
-		return bootstrap.Outcome{}, err
-	}
-	n := bootstrap.New(c)
-	s.gate.form(n)
-	greetAll := func(ctx context.Context, g bootstrap.Greeting) []bootstrap.Answer {
-		return s.peers.Greet(ctx, addrs, g)
-	}
-	return n.Run(ctx, greetAll, func(why string) {
-		s.gate.wait(why)
-		s.log.Info("there is no cluster yet", "reason", why)
-	})
-}
-
 // joinFailed makes the errors of an attempt to join part of the reason why the node is not ready.
 func (s *server) joinFailed(errs []error) {
 	err := membership.MostRelevant(errs)
 	if s.gate.retry(err.Error()) && errors.Is(err, membership.ErrNoQuorum) {
 		s.log.Info("this node is waiting to join", "reason", err)
 	}
-}
-
-// askUnlessGone asks to join the cluster that this node has found. It returns
-// [membership.ErrClusterGone] if keyval recover has replaced that cluster, or if the founder lost its
-// disk before any node had joined.
-func (s *server) askUnlessGone(ctx context.Context, addr string, r node.JoinRequest) error {
-	if err := s.peers.CheckFormat(ctx, addr); err != nil {
-		return err
-	}
-	err := s.peers.Join(ctx, addr, r)
-	if membership.OtherCluster(err) && s.conversion == nil && !hasCluster(s.peers.Peek(ctx, s.joinAddrs(), membership.RequestTimeout), s.id.ClusterID) {
-		s.log.Info("the cluster that this node was about to join has been replaced", "cluster", s.id.ClusterID)
-		return membership.ErrClusterGone
-	}
-	if err == nil || s.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
-		return err
-	}
-	if bootstrap.ClusterLost(s.peers.Greet(ctx, s.joinAddrs(), bootstrap.Greeting{})) {
-		return membership.ErrClusterGone
-	}
-	return err
 }
 
 // formed is a readiness check that fails until all expected nodes have joined, because a lone
@@ -161,9 +93,7 @@ func (s *server) listenForPeers() error {
 	if len(s.cfg.Peers) == 0 || s.interim != nil {
 		return nil
 	}
-	c := s.transportConfig()
-	c.ClusterID = ""
-	t, err := s.startTransport(c)
+	t, err := host{s: s}.Listen(s.id.NodeID)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/certs"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/identity"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -53,21 +54,16 @@ type Config struct {
 	Profiles      bool     // serve pprof there even if MetricsAddr is not a loopback address
 	RaftAddr      string   // listen address, in the transport's own format
 	RaftAdvertise string   // advertised address; empty means RaftAddr
-	Join          []string // base URLs of nodes to join through, such as http://localhost:11000
-	Peers         []string // Raft addresses of such nodes, used to look up their HTTP addresses
-	joinsHTTPS    bool     // a Join address was given with https://
+
+	identity.Seeds
+	joinsHTTPS bool  // a Join address was given with https://
+	expectErr  error // why -join is too short for -bootstrap-expect
 
 	// PeerPort makes nodes call each other only at their Raft addresses, if the transport can. A peer
 	// that Raft's port admits can then act as any user.
 	PeerPort bool
 
-	// BootstrapExpect is the number of nodes that form a new cluster together, or 0 if this node is
-	// not started that way.
-	BootstrapExpect int
-	expectErr       error // why -join is too short for -bootstrap-expect
-
-	// ClusterToken must be the same on all of them. Nodes with different tokens do not form a
-	// cluster.
+	// ClusterToken must be the same on all nodes that form a new cluster together.
 	ClusterToken string
 
 	// Listing is set for a node that is started with etcd's flags.

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -350,19 +349,4 @@ func (s *server) watchConversion(ctx context.Context) {
 			return
 		}
 	}
-}
-
-// foundFromEtcd founds a cluster of one from etcd's data.
-func (s *server) foundFromEtcd(ctx context.Context) error {
-	if err := s.id.Dir.KeepEtcd(); err != nil {
-		return err
-	}
-	s.id.Founding, s.id.ClusterID = true, rand.Text()
-	if err := s.id.Dir.SetMember(false); err != nil {
-		return err
-	}
-	if err := s.id.Dir.SetCluster(s.id.ClusterID); err != nil {
-		return err
-	}
-	return s.ensureCertificate(ctx)
 }

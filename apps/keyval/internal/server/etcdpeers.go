@@ -135,7 +135,7 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 	for end := time.Now().Add(forceGrace); ; {
 		newest, rival := bootstrap.Greeting{Data: c.data}, ""
 		silent = nil
-		for _, a := range s.peers.Greet(ctx, s.joinAddrs(), bootstrap.Greeting{}) {
+		for _, a := range s.peers.Greet(ctx, s.cfg.joinAddrs(), bootstrap.Greeting{}) {
 			switch g := a.Greeting; {
 			case a.Err != nil:
 				silent = append(silent, a.From)
@@ -159,7 +159,7 @@ func (s *server) refuseIfSuperseded(ctx context.Context) (err error) {
 			return ctx.Err()
 		}
 	}
-	converted := slices.DeleteFunc(s.peers.Peek(ctx, s.joinAddrs(), time.Second), func(r membership.Report) bool { return r.Removed })
+	converted := slices.DeleteFunc(s.peers.Peek(ctx, s.cfg.joinAddrs(), time.Second), func(r membership.Report) bool { return r.Removed })
 	for _, r := range converted {
 		if r.Leader != nil {
 			return fmt.Errorf("%s already leads a keyval cluster: start without the flag, or stop the other members first", r.Leader.ID)

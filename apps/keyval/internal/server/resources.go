@@ -115,10 +115,10 @@ func (s *server) usage() *api.Usage {
 	}
 	outlook := s.space.Outlook(u.StateBytes, u.QuotaBytes)
 	u.QuotaFullSeconds, u.Prefixes = int64(outlook.FullIn/time.Second), outlook.Warnings
-	if vanished := s.dir.report.Load(); vanished != nil {
+	if vanished := s.identity.DirWarning(); vanished != nil {
 		u.WarningDetails = append(u.WarningDetails, *vanished)
 	}
-	u.WarningDetails = slices.Concat(u.WarningDetails, s.claimWarning(state.Revision), shortages(u), historyShortage(&state, s.limits.total))
+	u.WarningDetails = slices.Concat(u.WarningDetails, s.identity.ClaimWarning(state.Revision), shortages(u), historyShortage(&state, s.limits.total))
 	for _, w := range u.WarningDetails {
 		u.Warnings = append(u.Warnings, w.String())
 	}

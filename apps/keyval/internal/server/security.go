@@ -16,7 +16,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 // isSecured reports whether the node uses, or is about to use, the cluster's own CA.
@@ -133,7 +132,7 @@ func (s *server) openSecurity(context.Context) (err error) {
 		Files:   c.files(),
 		Secured: c.isSecured(), JoinToken: c.JoinToken, Together: c.BootstrapExpect > 0, PeerPort: c.PeerPort,
 		RaftAddr: c.peerRaftAddr(), HTTPAddr: c.peerHTTPAddr(), Hosts: c.hosts(), Transport: c.Transport.Name,
-		Peers: s.peers, JoinAddrs: s.joinAddrs(), Logger: s.log,
+		Peers: s.peers, JoinAddrs: s.cfg.joinAddrs(), Logger: s.log,
 	})
 	if err != nil {
 		return err
@@ -141,20 +140,4 @@ func (s *server) openSecurity(context.Context) (err error) {
 	s.onClose(s.security.Close)
 	s.reach.peers = s.peers
 	return nil
-}
-
-// ForPorts returns what package ports needs to know of id.
-func (id *Self) ForPorts() ports.Identity {
-	p := ports.Identity{
-		Node:     nodecert.Node{Cluster: id.ClusterID, ID: id.NodeID, Incarnation: id.Incarnation},
-		Stateful: id.Stateful, Founding: id.Founding, Joining: id.Joining, Store: id.Store, Snapshots: id.Snapshots,
-	}
-	if id.Dir != nil {
-		p.Dir, p.Member = id.Dir.Path(), id.Dir.Marker().Member
-	}
-	return p
-}
-
-func (s *server) ensureCertificate(ctx context.Context) error {
-	return s.security.EnsureCertificate(ctx, s.id.ForPorts())
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/space"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/timeline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/identity"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
@@ -50,7 +51,7 @@ func Serve(ctx context.Context, cfg Config, p backend.Table, stdout, stderr io.W
 	defer closeLogs()
 	for {
 		err := serveOnce(ctx, cfg, p, out, logs)
-		if former := toRejoin(err); former != nil {
+		if former := identity.ToRejoin(err); former != nil {
 			log := cfg.Logger(logs)
 			var refused error
 			if cfg, refused = rejoinFormer(ctx, cfg, p, log, former); ctx.Err() != nil {
@@ -93,7 +94,9 @@ func startsAgain(err error) bool {
 }
 
 // mayRejoin reports whether Serve tries to set the node's data aside after it failed with err.
-func (c Config) mayRejoin(err error) bool { return c.mayAutoRejoin(err) || toRejoin(err) != nil }
+func (c Config) mayRejoin(err error) bool {
+	return c.mayAutoRejoin(err) || identity.ToRejoin(err) != nil
+}
 
 func serveOnce(ctx context.Context, cfg Config, p backend.Table, stdout io.Writer, logs logqueue.Writer) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
@@ -169,18 +172,17 @@ type server struct {
 	lostLog       bool             // the node has only its snapshot, from which it is to be recovered
 	transport     rafttransport.Transport
 
-	id       Self
+	id       identity.Self
+	identity *identity.Manager
 	etcdID   uint64 // the id that the node had as a member of etcd; 0 for none
 	disk     diskUse
-	dir      dirWatch
 	space    *space.Monitor // nil until the API is served
 	requests requestWindow
 	// interim answers lookups of this node's HTTP address until the real transport is open. It may
 	// be nil.
 	interim rafttransport.Locator
-	claims  claims
 	reach   peerProber
-	caller  peerProber // of callVoters, whose probes must not delay a diagnosis
+	caller  peerProber // of host.Probe, which must not delay a diagnosis
 	node    *node.Node
 	gate    *gate
 	closers []func() error
@@ -290,6 +292,7 @@ func (s *server) open(ctx context.Context) error {
 		s.prepareRejoin,
 		s.readEtcdData,
 		s.openSecurity,
+		s.openIdentity,
 		s.refuseBesideEtcd,
 		s.preflight,
 		s.openStorage,
@@ -306,13 +309,13 @@ func (s *server) open(ctx context.Context) error {
 		s.findCluster,
 		s.convert,
 		s.openTransport,
-		s.announce,
+		s.identity.Announce,
 		s.security.JoinAtStep,
-		s.claimLog,
+		s.identity.ClaimLog,
 		s.openNode,
 		s.security.EnableAuth,
 		s.configure,
-		s.beginTrial,
+		s.identity.BeginTrial,
 		s.serveAPI,
 		s.startTasks,
 		s.settle,
@@ -415,6 +418,7 @@ func (s *server) openNode(context.Context) error {
 	}
 	s.timeline.Start(s.started, s.cfg.Version)
 	s.node = n
+	s.identity.UseNode(n)
 	s.onClose(n.Close)
 	s.openTrail(n.Access)
 	if err := s.security.UseNode(n, s.audit.trail); err != nil {
@@ -427,22 +431,18 @@ func (s *server) openNode(context.Context) error {
 func (s *server) startTasks(context.Context) error {
 	_, recovered := datadir.ReadRecovery(s.id.Dir)
 	k := &membership.Keeper{
-		Node: s.node, Client: s.peers, Addrs: s.joinAddrs(),
+		Node: s.node, Client: s.peers, Addrs: s.cfg.joinAddrs(),
 		LeaderTimeout: max(3*time.Second, 3*s.cfg.Raft.ElectionTimeout),
-		Restarted:     s.id.Stateful, Recovered: recovered, OnRival: s.onRival,
+		Restarted:     s.id.Stateful, Recovered: recovered, OnRival: s.identity.OnRival,
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	asMember, leave := context.WithCancel(ctx)
-	s.watchDir(ctx, running.Go, leave)
+	asMember := s.identity.Start(ctx, running.Go)
 	running.Go(func() { k.Run(asMember) })
 	running.Go(func() { membership.CompareStates(asMember, s.node, s.peers) })
-	running.Go(func() { s.keepRecord(asMember) })
 	running.Go(func() { s.logConnected(ctx) })
 	running.Go(func() { s.logFormatHold(asMember) })
 	running.Go(func() { s.watchConversion(asMember) })
-	running.Go(func() { s.watchClaims(asMember) })
-	running.Go(func() { s.callVoters(asMember) })
 	running.Go(func() { s.watchUsage(asMember) })
 	running.Go(func() { s.timeline.WatchPauses(ctx) })
 	if s.cfg.Local != nil {
@@ -460,8 +460,6 @@ func (s *server) startTasks(context.Context) error {
 }
 
 // joinAddrs returns the addresses to join through, without this node's own.
-func (s *server) joinAddrs() []string { return s.cfg.joinAddrs() }
-
 func (c Config) joinAddrs() []string {
 	var addrs []string
 	for _, j := range c.Join {

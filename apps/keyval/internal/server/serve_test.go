@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/identity"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
 )
@@ -47,7 +48,7 @@ func TestFailedLogStoreLeavesNothing(t *testing.T) {
 func TestHangIsLoggedBeforeExit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logs strings.Builder
-		s := &server{log: slog.New(slog.NewTextHandler(&logs, nil)), stop: func(error) {}, hung: make(chan error)}
+		s := &server{log: slog.New(slog.NewTextHandler(&logs, nil)), stop: func(error) {}, hung: make(chan error), identity: new(identity.Manager)}
 		hang := errors.New("the disk hangs")
 		go s.failHung(hang)
 		synctest.Wait()

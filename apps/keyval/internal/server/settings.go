@@ -58,7 +58,7 @@ func (s *server) configure(ctx context.Context) error {
 	if !s.isFounder() {
 		return nil
 	}
-	if !s.await(ctx, s.node.CaughtUp) {
+	if !s.identity.Await(ctx, s.node.CaughtUp) {
 		return ctx.Err()
 	}
 	if s.node.Revision() == 0 {

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/snapshots"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/features"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/identity"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
@@ -25,6 +28,85 @@ import (
 	"github.com/forkbikash/keyval/storage/storecheck"
 	"github.com/forkbikash/keyval/storage/wrapped"
 )
+
+// openStorage opens the data directory and the log store in it.
+func (s *server) openStorage(context.Context) (err error) {
+	if s.cfg.InMemory() {
+		return s.openMemory()
+	}
+	dir, err := datadir.Open(s.cfg.Dir, datadir.Options{
+		NodeID: s.cfg.ID, DefaultNodeID: s.cfg.defaultID(),
+		LogStore: s.cfg.LogStore.Name, DefaultLogStore: s.plugs.DefaultLogStore(),
+		Guard:    string(s.cfg.LogGuard),
+		HasState: s.hasState, EtcdLayout: s.cfg.EtcdLayout, AuditLog: s.cfg.AuditFile(),
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = dir.ExplainPermission(err) }()
+	opened := false
+	s.onClose(func() error {
+		if !opened || s.conversion != nil && !dir.Converting() && dir.Marker().ClusterID == "" {
+			return dir.Discard() // a new directory must not record a log store that never opened, and etcd's stays as it was
+		}
+		return dir.Close()
+	})
+	m := dir.Marker()
+	s.id, s.logStore = identity.Self{NodeID: m.NodeID, ClusterID: m.ClusterID, Incarnation: m.Incarnation, Dir: dir}, m.LogStore
+	if err := s.openCheckedLog(dir); err != nil {
+		return err
+	}
+	if s.id.Snapshots, err = snapshots.OpenShared(dir.SnapshotBase(), s.log, dir.SetSharedSnapshots); err != nil {
+		return err
+	}
+	s.id.Stateful, err = node.HasState(s.id.Store, s.id.Snapshots)
+	opened = err == nil
+	return err
+}
+
+func (s *server) openMemory() error {
+	store, err := s.openStore(backend.InMemory, "", unguarded)
+	if err != nil {
+		return err
+	}
+	s.onClose(store.Close)
+	s.logStore = backend.InMemory
+	s.id = identity.Self{
+		NodeID: cmp.Or(s.cfg.ID, s.cfg.defaultID()), Incarnation: 1 + rand.Uint64N(math.MaxUint64),
+		Store: store, Snapshots: new(node.MemorySnapshots),
+	}
+	return nil
+}
+
+func (s *server) openStore(name, dir string, wrap func(logstore.Opener) logstore.Opener) (logstore.Store, error) {
+	open, ok := s.plugs.LogStores[name]
+	if !ok {
+		return nil, fmt.Errorf("%s holds a log store %q, which this binary does not have", s.cfg.Dir, name)
+	}
+	o := logstore.Options{Logger: s.log.With("log_store", name)}
+	if name == s.cfg.LogStore.Name {
+		o.Arg = s.cfg.LogStore.Arg
+	}
+	store, err := wrap(open)(dir, o)
+	if err != nil {
+		return nil, logStoreError("-log-store", name, err)
+	}
+	return store, nil
+}
+
+// hasState reports whether a directory whose marker disagrees with the flags holds Raft state.
+func (s *server) hasState(m datadir.Marker, logDir, snapshotBase string) (has bool, err error) {
+	store, err := s.openStore(m.LogStore, logDir, unguarded)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	snaps, err := snapshots.Open(snapshotBase, s.log)
+	if err != nil {
+		return false, err
+	}
+	return node.HasState(store, snaps)
+}
 
 // unguarded returns open unchanged.
 func unguarded(open logstore.Opener) logstore.Opener { return open }
@@ -190,7 +272,7 @@ func wireLatency(l shadow.Latency) api.Latency {
 // failHung stops the node without waiting for anything that is blocked on the log store, such as
 // Raft.
 func (s *server) failHung(err error) {
-	if s.dir.report.Load() != nil { // checking again might hang too
+	if s.identity.DirWarning() != nil { // checking again might hang too
 		return
 	}
 	err = fmt.Errorf("%w: this node is stopping: check its disk, and restart it", err)
@@ -216,8 +298,8 @@ func (s *server) openUnlessHung(ctx context.Context) error {
 
 // checks returns the readiness checks that package node does not know about.
 func (s *server) checks() []node.Check {
-	if vanished := s.vanishedChecks(); vanished != nil {
-		return vanished
+	if vanished := s.identity.DirWarning(); vanished != nil {
+		return []node.Check{{Name: "data_directory", Reason: vanished.String()}}
 	}
 	checks := append(s.formed(), s.hasKey()...)
 	if s.monitors.Stall == nil {

@@ -43,7 +43,7 @@ func (s *server) logCalls(store string) func(stall.Call, time.Duration, error) {
 
 // failLog stops the node because its log store has failed.
 func (s *server) failLog(err error) {
-	if s.dirVanished() {
+	if s.identity.Vanished() {
 		return
 	}
 	s.timeline.SyncFailed(err)

@@ -3,10 +3,12 @@ package rejoin
 import (
 	"encoding/json"
 	"os"
+	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/files"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 )
 
@@ -55,4 +57,16 @@ func (r Record) encode() []byte {
 		panic(err) // strings and numbers always marshal
 	}
 	return append(b, '\n')
+}
+
+// With returns r with more addresses of other nodes, in the form that [membership.Client] takes.
+func (r Record) With(addrs []string) Record {
+	for _, addr := range addrs {
+		if peer, isRaft := strings.CutPrefix(addr, membership.RaftScheme); isRaft {
+			r.RaftAddrs = Merge(r.RaftAddrs, peer)
+		} else {
+			r.HTTPAddrs = Merge(r.HTTPAddrs, addr)
+		}
+	}
+	return r
 }

@@ -1,9 +1,8 @@
-package server
+package identity
 
 import (
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
@@ -19,42 +18,36 @@ type claim struct {
 	at            time.Time
 }
 
-// claims records the claims that the transport reports.
-type claims struct {
-	latest atomic.Pointer[claim]
-	trial  *trial // nil unless the cluster is on trial
-}
-
 // Claimed implements [rafttransport.ClaimObserver].
-func (c *claims) Claimed(cluster, peer string) { c.ClaimedFrom(cluster, peer, "", "", "") }
+func (m *Manager) Claimed(cluster, peer string) { m.ClaimedFrom(cluster, peer, "", "", "") }
 
 // ClaimedFrom is what keyval's own transports call in place of Claimed.
-func (c *claims) ClaimedFrom(cluster, peer, want, raftAddr, httpAddr string) {
-	c.latest.Store(&claim{cluster, peer, want, node.Peer{RaftAddr: raftAddr, HTTPAddr: httpAddr}, time.Now()})
+func (m *Manager) ClaimedFrom(cluster, peer, want, raftAddr, httpAddr string) {
+	m.claim.Store(&claim{cluster, peer, want, node.Peer{RaftAddr: raftAddr, HTTPAddr: httpAddr}, time.Now()})
 }
 
 // claimLifetime is how long a claim is reported. Leaders and candidates call more often.
 const claimLifetime = 15 * time.Second
 
-// claimWarning returns a warning while another cluster claims this node. It must not affect readiness,
+// ClaimWarning returns a warning while another cluster claims this node. It must not affect readiness,
 // because the caller may be a stray node.
-func (s *server) claimWarning(revision uint64) []api.Warning {
-	c := s.claims.latest.Load()
-	if c == nil || time.Since(c.at) > max(claimLifetime, 3*s.cfg.Raft.ElectionTimeout) {
+func (m *Manager) ClaimWarning(revision uint64) []api.Warning {
+	c := m.claim.Load()
+	if c == nil || time.Since(c.at) > max(claimLifetime, 3*m.cfg.ElectionTimeout) {
 		return nil
 	}
-	members := s.node.Cluster().Members
-	if slices.ContainsFunc(members, func(m node.Member) bool { return m.ID == c.peer }) {
+	members := m.node.Cluster().Members
+	if slices.ContainsFunc(members, func(member node.Member) bool { return member.ID == c.peer }) {
 		return nil // the caller has joined this cluster since
 	}
 	w := api.Warning{
 		Code:    api.WarningClaimed,
-		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", s.id.ClusterID, c.peer, c.cluster),
+		Message: fmt.Sprintf("this node belongs to cluster %s, but node %s of cluster %s lists it as a member", m.self.ClusterID, c.peer, c.cluster),
 		Remedy:  "keep this node's data; if its cluster has replaced the other one, stop the nodes of cluster " + c.cluster + ", and otherwise remove this node from their members",
 	}
 	recoverCaller := "if cluster " + c.cluster + " has lost its quorum for good, run keyval recover on " + c.peer
 	switch {
-	case !s.beganEmpty(revision):
+	case !m.beganEmpty(revision):
 	case len(members) > 1:
 		w.Remedy = "keep the data of both clusters; if this one has replaced the other, stop the nodes of cluster " + c.cluster +
 			"; if its nodes have lost their data instead, " + c.peer + " may have the only copy: stop them and, " + recoverCaller +
@@ -71,10 +64,10 @@ func (s *server) claimWarning(revision uint64) []api.Warning {
 const skippedRevisions = 1_000_000_000
 
 // beganEmpty reports whether the cluster's data comes from no recovery, backup or etcd member.
-func (s *server) beganEmpty(revision uint64) bool {
-	if _, recovered := datadir.ReadRecovery(s.id.Dir); recovered || revision >= skippedRevisions {
+func (m *Manager) beganEmpty(revision uint64) bool {
+	if _, recovered := datadir.ReadRecovery(m.self.Dir); recovered || revision >= skippedRevisions {
 		return false
 	}
-	mayBeConverted := s.conversion != nil || s.cfg.HasEtcdFlags() && !s.id.Founding
-	return s.node.CaughtUp() && s.node.Upload().Restored == 0 && !mayBeConverted
+	mayBeConverted := m.cfg.Converts || m.cfg.EtcdFlags && !m.self.Founding
+	return m.node.CaughtUp() && m.node.State().Upload().Restored == 0 && !mayBeConverted
 }

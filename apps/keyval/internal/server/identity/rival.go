@@ -1,4 +1,4 @@
-package server
+package identity
 
 import (
 	"context"
@@ -11,36 +11,36 @@ import (
 )
 
 // checkRivals keeps a recovered node from starting beside another that already serves.
-func (s *server) checkRivals(ctx context.Context, reports []membership.Report) error {
-	if _, recovered := datadir.ReadRecovery(s.id.Dir); !recovered || len(reports) == 0 {
+func (m *Manager) checkRivals(ctx context.Context, reports []membership.Report) error {
+	if _, recovered := datadir.ReadRecovery(m.self.Dir); !recovered || len(reports) == 0 {
 		return nil
 	}
-	if members, err := node.StoredMembers(s.id.Store, s.id.Snapshots); err != nil || len(members) > 1 {
+	if members, err := node.StoredMembers(m.self.Store, m.self.Snapshots); err != nil || len(members) > 1 {
 		return nil //nolint:nilerr // the start reports the damage
 	}
-	if r, found := s.peers.FindRival(ctx, reports, s.nodeConfig().Record()); found {
-		return s.conflict(r)
+	if r, found := m.peers.FindRival(ctx, reports, m.host.Record()); found {
+		return m.conflict(r)
 	}
 	return nil
 }
 
-func (s *server) onRival(r membership.Rival) {
+func (m *Manager) OnRival(r membership.Rival) {
 	if r.Wins {
-		s.fail(s.conflict(r))
+		m.host.Fail(m.conflict(r))
 		return
 	}
-	s.log.Error("this node continues, although another one was recovered too", "conflict", s.conflict(r))
+	m.log.Error("this node continues, although another one was recovered too", "conflict", m.conflict(r))
 }
 
 // conflict returns a usage error, so that systemd does not restart the node: it would serve its own
 // cluster as soon as the other is down.
-func (s *server) conflict(r membership.Rival) error {
+func (m *Manager) conflict(r membership.Rival) error {
 	at := ""
-	if from, recovered := datadir.ReadRecovery(s.id.Dir); recovered {
+	if from, recovered := datadir.ReadRecovery(m.self.Dir); recovered {
 		at = fmt.Sprintf(" (this one at entry %d of term %d)", from.Index, from.Term)
 	}
 	return cmdline.Usagef("this node and the one at %s were both recovered, as the clusters %s and %s, and only one may continue: "+
 		"keep the node that clients have written to since, or else the one that was recovered at the highest term and then entry%s, as keyval recover -dry-run DIR shows; "+
 		"stop the others, start that one, and run keyval rejoin -join ADDR DIR with its address on each of the others",
-		r.At, s.id.ClusterID, r.ClusterID, at)
+		r.At, m.self.ClusterID, r.ClusterID, at)
 }

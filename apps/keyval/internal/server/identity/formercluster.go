@@ -1,4 +1,4 @@
-package server
+package identity
 
 import (
 	"cmp"
@@ -14,7 +14,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
-	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
@@ -29,8 +28,8 @@ import (
 // Addresses do not prove that a node is the member: a temporary node has the same defaults. So a node joins its
 // former cluster by itself only under an id that it was given. Without one, it stops.
 
-// A formerCluster is a cluster that lists this node as a member, although the node has none of its data.
-type formerCluster struct {
+// A FormerCluster is a cluster that lists this node as a member, although the node has none of its data.
+type FormerCluster struct {
 	ID        string   `json:"id"`
 	HTTPAddrs []string `json:"http_addrs"` // of the other members
 	RaftAddrs []string `json:"raft_addrs"`
@@ -39,26 +38,25 @@ type formerCluster struct {
 	led bool
 }
 
-func (f *formerCluster) add(member node.Peer) {
+func (f *FormerCluster) add(member node.Peer) {
 	f.HTTPAddrs, f.RaftAddrs = rejoin.Merge(f.HTTPAddrs, member.HTTPAddr), rejoin.Merge(f.RaftAddrs, member.RaftAddr)
 }
 
-// joining returns c with the flags that join f.
-func (c Config) joining(f *formerCluster) Config {
-	c.BootstrapExpect = 0
-	if c.PeerPort && !c.isSecured() {
-		c.Peers = f.RaftAddrs
-		return c
+// Join points s to f, by Raft addresses or else by HTTP addresses.
+func (f *FormerCluster) Join(s *Seeds, byRaft bool) {
+	s.BootstrapExpect = 0
+	if byRaft {
+		s.Peers = f.RaftAddrs
+		return
 	}
-	c.Join = nil
+	s.Join = nil
 	for _, addr := range f.HTTPAddrs {
-		c.Join = append(c.Join, "http://"+addr)
+		s.Join = append(s.Join, "http://"+addr)
 	}
-	return c
 }
 
 // idFlag returns the flag with which a node becomes the member that f lists.
-func (f *formerCluster) idFlag() string {
+func (f *FormerCluster) idFlag() string {
 	if f.NodeID == "" {
 		return "the -id that keyval members shows for these addresses"
 	}
@@ -67,45 +65,45 @@ func (f *formerCluster) idFlag() string {
 
 // strangerError ends a node that has no data and was given no id, at the addresses of a member of f. It is a
 // usage error, so that systemd does not restart the node.
-func strangerError(f *formerCluster) error {
+func strangerError(f *FormerCluster) error {
 	return cmdline.Usagef("the cluster at %s has a member at this node's addresses, but this node has no data and was given no id: "+
 		"if it is that member and its data is lost, start it with %s to rejoin; otherwise choose another -haddr and -raddr",
 		strings.Join(f.HTTPAddrs, ","), f.idFlag())
 }
 
 // isUnnamed reports whether the node's id is only a default, and was given at neither this start nor the first.
-func (s *server) isUnnamed() bool {
-	return s.cfg.Listing.DefaultName || s.cfg.ID == "" && s.id.NodeID == s.cfg.defaultID()
+func (m *Manager) isUnnamed() bool {
+	return m.cfg.DefaultName || m.cfg.ID == "" && m.self.NodeID == m.cfg.DefaultID
 }
 
 // mayJoin reports whether the node joins f by itself.
-func (s *server) mayJoin(f *formerCluster) bool {
-	return !s.isUnnamed() && cmp.Or(f.NodeID, s.id.NodeID) == s.id.NodeID
+func (m *Manager) mayJoin(f *FormerCluster) bool {
+	return !m.isUnnamed() && cmp.Or(f.NodeID, m.self.NodeID) == m.self.NodeID
 }
 
 // askCaller returns the cluster of a node that has called this one, or nil if the caller is a stranger.
 // Its cluster must list this node at its present addresses, and not only as one that is to join.
-func (s *server) askCaller(ctx context.Context, c *claim) *formerCluster {
-	f, caller := &formerCluster{NodeID: c.want}, c.from
-	if !s.isUnnamed() && !s.mayJoin(f) { // it calls for another id than the given one
+func (m *Manager) askCaller(ctx context.Context, c *claim) *FormerCluster {
+	f, caller := &FormerCluster{NodeID: c.want}, c.from
+	if !m.isUnnamed() && !m.mayJoin(f) { // it calls for another id than the given one
 		return nil
 	}
 	f.add(caller)
 	var theirs api.Cluster
 	err := errors.New("the caller has sent no address")
 	if caller.RaftAddr != "" {
-		err = s.peers.Call(ctx, membership.RequestTimeout, http.MethodGet, s.peers.AddrOf(caller), "/cluster", nil, &theirs)
+		err = m.peers.Call(ctx, membership.RequestTimeout, http.MethodGet, m.peers.AddrOf(caller), "/cluster", nil, &theirs)
 	}
 	if err != nil {
 		// A secured node is called only by those that have its CA. A cluster that requires a login hides its members.
-		if s.cfg.isSecured() || errors.As(err, new(*membership.Refusal)) {
+		if m.host.IsSecured() || errors.As(err, new(*membership.Refusal)) {
 			return f
 		}
-		s.log.Debug("cannot ask a caller for its members", "error", err)
+		m.log.Debug("cannot ask a caller for its members", "error", err)
 		return nil
 	}
-	isThisNode := func(m api.Member) bool {
-		return (m.ID == s.id.NodeID || s.isUnnamed()) && m.RaftAddr == s.cfg.peerRaftAddr() && (m.HTTPAddr == s.cfg.peerHTTPAddr() || s.cfg.PeerPort || s.cfg.NewHTTPPort)
+	isThisNode := func(member api.Member) bool {
+		return (member.ID == m.self.NodeID || m.isUnnamed()) && member.RaftAddr == m.cfg.Link.RaftAddr && (member.HTTPAddr == m.cfg.Link.HTTPAddr || m.cfg.Link.PeerPort || m.cfg.NewHTTPPort)
 	}
 	at := slices.IndexFunc(theirs.Members, isThisNode)
 	if at < 0 || theirs.Members[at].Joining {
@@ -113,53 +111,39 @@ func (s *server) askCaller(ctx context.Context, c *claim) *formerCluster {
 	}
 	f.ID, f.NodeID = theirs.ClusterID, theirs.Members[at].ID
 	f.led = theirs.Leader != "" && theirs.Leader != f.NodeID
-	for _, m := range slices.Delete(theirs.Members, at, at+1) {
-		f.add(node.Peer{RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr})
+	for _, member := range slices.Delete(theirs.Members, at, at+1) {
+		f.add(node.Peer{RaftAddr: member.RaftAddr, HTTPAddr: member.HTTPAddr})
 	}
 	return f
 }
 
 // listenForCluster makes a node without data and without peers join its former cluster or stop, if that calls.
-func (s *server) listenForCluster(ctx context.Context) error {
-	c := s.cfg
-	mayGrow := c.Listing.Advertised || !c.HasEtcdFlags() && !c.InMemory()                                // others are mostly for tests, and start at once
-	if !mayGrow || c.NewRaftPort || c.ForceNewCluster || len(c.Join)+len(c.Peers) > 0 || c.isSecured() { // a secured node has no certificate yet
+func (m *Manager) listenForCluster(ctx context.Context) error {
+	if m.cfg.ListenTime == 0 || len(m.cfg.Join)+len(m.cfg.Peers) > 0 || m.host.IsSecured() { // a secured node has no certificate yet
 		return nil
 	}
-	f, err := s.awaitCall(ctx)
-	s.claims.latest.Store(nil)
-	if f != nil && !s.mayJoin(f) {
+	f, err := m.awaitCall(ctx)
+	m.claim.Store(nil)
+	if f != nil && !m.mayJoin(f) {
 		return errors.Join(strangerError(f), err)
 	}
 	if f != nil {
-		s.log.Warn("this node has no data, but a cluster lists it as a member: joining that cluster instead of founding one; to replace that cluster, stop its nodes, and start this one on a new directory",
+		m.log.Warn("this node has no data, but a cluster lists it as a member: joining that cluster instead of founding one; to replace that cluster, stop its nodes, and start this one on a new directory",
 			"cluster", f.ID, "members", f.HTTPAddrs)
-		joining := c.joining(f)
-		s.cfg.Join, s.cfg.Peers, s.cfg.BootstrapExpect = joining.Join, joining.Peers, 0
-		s.security.SetJoinAddrs(s.joinAddrs())
+		f.Join(m.cfg.Seeds, m.cfg.Link.PeerPort && !m.host.IsSecured())
+		m.host.SetJoinAddrs(m.host.JoinAddrs())
 	}
 	return err
 }
 
-// listenTime returns how long a node listens before it founds a cluster. A leader calls at least once per
-// heartbeat timeout. Only etcd's flags wait for a long one, because Kubernetes writes to a new cluster at once.
-func (c Config) listenTime() time.Duration {
-	if c.HasEtcdFlags() {
-		return c.Raft.HeartbeatTimeout
-	}
-	return min(c.Raft.HeartbeatTimeout, time.Second)
-}
-
 // awaitCall returns the node's former cluster, or nil if none calls. The transport admits only callers that
 // name this node, if it has a name.
-func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
-	c := s.transportConfig()
-	c.ClusterID = ""
-	builtin := ports.IsBuiltin(s.plugs.Transports[s.cfg.Transport.Name])
-	if builtin && s.isUnnamed() {
-		c.ID = ""
+func (m *Manager) awaitCall(ctx context.Context) (_ *FormerCluster, err error) {
+	id, builtin := m.self.NodeID, m.cfg.BuiltinTransport
+	if builtin && m.isUnnamed() {
+		id = ""
 	}
-	t, err := s.startTransport(c)
+	t, err := m.host.Listen(id)
 	if err != nil {
 		return nil, err
 	}
@@ -167,12 +151,12 @@ func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
 	if _, locates := t.(rafttransport.Locator); !locates && !builtin {
 		return nil, nil
 	}
-	s.gate.wait("this node is checking that no cluster lists it as a member")
-	for end := time.After(s.cfg.listenTime()); ; {
+	m.host.Wait("this node is checking that no cluster lists it as a member")
+	for end := time.After(m.cfg.ListenTime); ; {
 		select {
 		case rpc := <-t.Consumer():
 			rpc.Respond(nil, errors.New("this node has no data"))
-			if f := s.askCaller(ctx, s.callerOf(ctx, t, rpc)); f != nil {
+			if f := m.askCaller(ctx, m.callerOf(ctx, t, rpc)); f != nil {
 				return f, nil
 			}
 		case <-end:
@@ -185,8 +169,8 @@ func (s *server) awaitCall(ctx context.Context) (_ *formerCluster, err error) {
 
 // callerOf returns a claim with the addresses of the node that has sent rpc, or with none. A transport that
 // cannot ask for them has reported the claim itself.
-func (s *server) callerOf(ctx context.Context, t rafttransport.Transport, rpc raft.RPC) *claim {
-	if c := s.claims.latest.Load(); c != nil {
+func (m *Manager) callerOf(ctx context.Context, t rafttransport.Transport, rpc raft.RPC) *claim {
+	if c := m.claim.Load(); c != nil {
 		return c
 	}
 	request, hasHeader := rpc.Command.(raft.WithRPCHeader)
@@ -204,14 +188,14 @@ func (s *server) callerOf(ctx context.Context, t rafttransport.Transport, rpc ra
 
 // callVoters probes the other voters while this node has no leader, so that one that has lost its data hears a
 // call while it listens. Raft's candidates call too rarely for that, and its non-voters never do.
-func (s *server) callVoters(ctx context.Context) {
+func (m *Manager) callVoters(ctx context.Context) {
 	for tick.Wait(ctx, recordInterval) {
-		if _, led := s.node.Leader(); led || s.node.Halted() != nil {
+		if _, led := m.node.Leader(); led || m.node.Halted() != nil {
 			continue
 		}
-		for _, m := range s.node.Cluster().Members {
-			if m.ID != s.id.NodeID && m.Role != node.RoleNonvoter {
-				s.caller.begin(m.ID, func() { _ = reachRaft(s.node, m.ID) }) // only the call matters
+		for _, member := range m.node.Cluster().Members {
+			if member.ID != m.self.NodeID && member.Role != node.RoleNonvoter {
+				m.host.Probe(member.ID)
 			}
 		}
 	}
@@ -219,22 +203,24 @@ func (s *server) callVoters(ctx context.Context) {
 
 // mayHaveLostData reports whether r is from a member of this node's cluster that has founded an empty one. This
 // node must then start although -join names that member, because only its call can stop it, or raise the alarm.
-func (s *server) mayHaveLostData(ctx context.Context, r membership.Report) bool {
+func (m *Manager) mayHaveLostData(ctx context.Context, r membership.Report) bool {
 	if r.Usage != nil && slices.ContainsFunc(r.Usage.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
 		return true
 	}
 	isNew := r.Revision == 0 || r.Revision < skippedRevisions && time.Duration(r.UptimeSeconds)*time.Second < trialPeriod
-	members, _ := node.StoredMembers(s.id.Store, s.id.Snapshots) // the start reports any damage
-	isMember := func(id, addr string) bool {                     // without -id, a node that has lost its data goes by its address
-		return slices.ContainsFunc(members, func(m raft.Server) bool { return (string(m.ID) == id || id == addr) && string(m.Address) == addr })
+	members, _ := node.StoredMembers(m.self.Store, m.self.Snapshots) // the start reports any damage
+	isMember := func(id, addr string) bool {                         // without -id, a node that has lost its data goes by its address
+		return slices.ContainsFunc(members, func(member raft.Server) bool {
+			return (string(member.ID) == id || id == addr) && string(member.Address) == addr
+		})
 	}
 	if !isNew || !isMember(r.Node.ID, r.Node.RaftAddr) {
 		return false
 	}
 	var theirs api.Cluster
-	if s.peers.Call(ctx, time.Second, http.MethodGet, r.At, "/cluster", nil, &theirs) != nil || len(theirs.Members) == 1 {
+	if m.peers.Call(ctx, time.Second, http.MethodGet, r.At, "/cluster", nil, &theirs) != nil || len(theirs.Members) == 1 {
 		return true
 	}
 	// Other members may have lost their data too, and joined it.
-	return r.Revision == 0 && !slices.ContainsFunc(theirs.Members, func(m api.Member) bool { return !isMember(m.ID, m.RaftAddr) })
+	return r.Revision == 0 && !slices.ContainsFunc(theirs.Members, func(member api.Member) bool { return !isMember(member.ID, member.RaftAddr) })
 }

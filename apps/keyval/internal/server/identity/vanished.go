@@ -1,4 +1,4 @@
-package server
+package identity
 
 import (
 	"cmp"
@@ -39,76 +39,75 @@ type dirWatch struct {
 
 // watchDir starts a task that halts the node when its data directory vanishes. It first calls leave,
 // which must end the tasks that act as a member.
-func (s *server) watchDir(ctx context.Context, start func(func()), leave func()) {
-	if s.id.Dir == nil {
+func (m *Manager) watchDir(ctx context.Context, start func(func()), leave func()) {
+	if m.self.Dir == nil {
 		return
 	}
-	s.dir.found = make(chan struct{})
-	s.dir.started.Store(true)
+	m.dir.found = make(chan struct{})
+	m.dir.started.Store(true)
 	start(func() {
-		for !s.dirVanished() {
+		for !m.Vanished() {
 			select {
 			case <-time.After(tick.Until(dirCheckInterval)):
-			case <-s.dir.found:
+			case <-m.dir.found:
 			case <-ctx.Done():
 				return
 			}
 		}
 		leave()
-		s.node.Halt(errVanished)
+		m.node.Halt(errVanished)
 		// An engine's background work must not touch a directory that has replaced its own.
-		_ = s.closeStore() // it has nothing left to save
-		s.watchOthers(ctx)
+		m.host.CloseStore()
+		m.watchOthers(ctx)
 	})
 }
 
 // watchOthers tells the halted node whenever its cluster has a leader. No leader calls a node that has
 // been removed, so the node could not tell that from the loss of the cluster.
-func (s *server) watchOthers(ctx context.Context) {
+func (m *Manager) watchOthers(ctx context.Context) {
 	var addrs []string
-	for _, m := range s.node.Cluster().Members {
-		if m.ID != s.id.NodeID {
-			addrs = append(addrs, s.peers.AddrOf(node.Peer{RaftAddr: m.RaftAddr, HTTPAddr: m.HTTPAddr}))
+	for _, member := range m.node.Cluster().Members {
+		if member.ID != m.self.NodeID {
+			addrs = append(addrs, m.peers.AddrOf(node.Peer{RaftAddr: member.RaftAddr, HTTPAddr: member.HTTPAddr}))
 		}
 	}
-	continues := func(r membership.Report) bool { return r.Removed || r.ClusterID == s.id.ClusterID && r.Leader != nil }
+	continues := func(r membership.Report) bool { return r.Removed || r.ClusterID == m.self.ClusterID && r.Leader != nil }
 	for len(addrs) > 0 && tick.Wait(ctx, dirCheckInterval) {
-		if slices.ContainsFunc(s.peers.Peek(ctx, addrs, 2*dirCheckInterval), continues) {
-			s.node.NoteLeader()
+		if slices.ContainsFunc(m.peers.Peek(ctx, addrs, 2*dirCheckInterval), continues) {
+			m.node.NoteLeader()
 		}
 	}
 }
 
-// dirVanished checks the data directory, and reports whether it has vanished.
-func (s *server) dirVanished() bool {
-	w := &s.dir
+// Vanished checks the data directory, and reports whether it has vanished.
+func (m *Manager) Vanished() bool {
+	w := &m.dir
 	if !w.started.Load() || w.report.Load() != nil {
 		return w.report.Load() != nil
 	}
-	lost := cmp.Or(s.monitors.Files.CheckFiles(), s.id.Dir.CheckMarker())
+	lost := cmp.Or(m.host.CheckFiles(), m.self.Dir.CheckMarker())
 	if lost == nil {
 		return false
 	}
 	w.once.Do(func() {
-		s.timeline.Detach()
 		reason := fmt.Sprintf("this node's data directory has vanished (%v), so it acknowledges no writes and does not vote", lost)
-		advice := s.vanishedAdvice()
-		s.log.Error(reason, "remedy", advice)
-		s.cfg.Systemd.notify("STATUS=" + reason + ": " + advice)
+		advice := m.vanishedAdvice()
+		m.host.Vanished(reason + ": " + advice)
+		m.log.Error(reason, "remedy", advice)
 		w.report.Store(&api.Warning{Code: api.WarningDataDirectory, Message: reason, Remedy: advice})
 		close(w.found)
 	})
 	return true
 }
 
-func (s *server) vanishedAdvice() string {
+func (m *Manager) vanishedAdvice() string {
 	const repair = "stop it, and put its files back if they were only moved or unmounted; " +
 		"otherwise run keyval rejoin -join ADDR DIR with the address of another member, before it starts again"
-	if !s.node.CaughtUp() {
+	if !m.node.CaughtUp() {
 		return "it had not caught up with a leader, so it cannot write a backup; " + repair
 	}
 	return "unless the other members have a leader, its memory may hold the last copy of the data, so " +
-		backupAdvice(s.security.URL(), s.node.Access().Enforced()) + "; then " + repair
+		backupAdvice(m.host.URL(), m.node.Access().Enforced()) + "; then " + repair
 }
 
 // backupAdvice says how to take a backup from the halted node at url, where no user can log in.
@@ -124,17 +123,5 @@ func backupAdvice(url string, enforced bool) string {
 	return advice + ", with -user NAME if you are not logged in"
 }
 
-// failUnlessVanished is fail for errors that the loss of the data directory may have caused.
-func (s *server) failUnlessVanished(err error) {
-	if !s.dirVanished() {
-		s.fail(err)
-	}
-}
-
-// vanishedChecks returns the readiness check that fails once the data directory has vanished.
-func (s *server) vanishedChecks() []node.Check {
-	if report := s.dir.report.Load(); report != nil {
-		return []node.Check{{Name: "data_directory", Reason: report.String()}}
-	}
-	return nil
-}
+// DirWarning returns nil until [Manager.Vanished] has found the directory gone. It does not touch the disk.
+func (m *Manager) DirWarning() *api.Warning { return m.dir.report.Load() }

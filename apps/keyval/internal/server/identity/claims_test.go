@@ -1,4 +1,4 @@
-package server
+package identity
 
 import (
 	"fmt"
@@ -6,8 +6,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/forkbikash/keyval/core/node"
 )
 
 func TestClaimWarning(t *testing.T) {
@@ -24,17 +22,14 @@ func TestClaimWarning(t *testing.T) {
 		"the calls have ended":  {age: time.Minute},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &server{node: foundAlone(t)}
-			s.id.ClusterID = "new"
-			time.Sleep(time.Minute)
+			w := newWorld(t)
+			w.m.self.ClusterID = "new"
 			if tt.joined != "" {
-				if _, err := s.node.Join(t.Context(), node.JoinRequest{Peer: node.Peer{ID: tt.joined, RaftAddr: tt.joined}, Announce: true}); err != nil {
-					t.Fatal(err)
-				}
+				w.add(tt.joined)
 			}
-			s.claims.Claimed("old", "b")
+			w.m.Claimed("old", "b")
 			time.Sleep(tt.age)
-			got := fmt.Sprint(s.claimWarning(tt.revision))
+			got := fmt.Sprint(w.m.ClaimWarning(tt.revision))
 			if strings.Contains(got, "cluster new, but node b of cluster old") != tt.warns || strings.Contains(got, "rejoin") != tt.rejoins ||
 				strings.Contains(got, "keyval recover on b") != tt.rejoins {
 				t.Errorf("%s: got %s, want a warning: %t, with recover and rejoin: %t", name, got, tt.warns, tt.rejoins)
