@@ -1,7 +1,6 @@
 package raftguard
 
 import (
-	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
@@ -25,20 +24,6 @@ type Disk struct {
 
 // Latency returns how long a write takes at least, judging by the newest ones.
 func (d Disk) Latency() time.Duration { return max(d.Pending, d.Last) }
-
-const diskBytes = 24
-
-func (d Disk) append(b []byte) []byte {
-	for _, v := range [...]time.Duration{d.Pending, d.Last, d.Typical} {
-		b = binary.BigEndian.AppendUint64(b, uint64(v))
-	}
-	return b
-}
-
-func diskIn(b []byte) Disk {
-	at := func(i int) time.Duration { return time.Duration(binary.BigEndian.Uint64(b[8*i:])) }
-	return Disk{at(0), at(1), at(2)}
-}
 
 // While a write is pending, a timer notes every awakeInterval that the process runs. A gap of minPause
 // means that it did not, as during the migration of a virtual machine.

@@ -45,7 +45,7 @@
 //   - storepanic.go: an error of the log store at startup is a panic
 //   - shutdown.go: Raft does not stop while another node is paused
 //   - logger.go: the log repeats each attempt
-//   - toldcommit.go, sendtime.go, wallclock.go, earlycommit.go: what keyval adds to requests and responses
+//   - wire.go, sendtime.go, wallclock.go, earlycommit.go: what keyval adds to requests and responses
 //
 // # Faults that other packages fix
 //

@@ -40,12 +40,6 @@ const (
 	precedes
 )
 
-// These replace the address in the header of an answer; see sendtime.go.
-const (
-	precedenceMark = "\x00precedes" // the verdict precedes
-	followerMark   = "\x00follows"  // a node that does not lead, to a poll with an empty log
-)
-
 type pollAnswer struct {
 	voter   raft.ServerID
 	verdict verdict

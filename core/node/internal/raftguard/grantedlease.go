@@ -21,18 +21,6 @@ import (
 // No promise outlasts the follower's own timeout, which differs from the leader's while a rolling restart
 // changes it. So a follower reports the longest lease that it grants, and the leader counts no more than that.
 
-// offerBytes is the length of the Leader field (see toldcommit.go) with a lease and a round trip.
-const offerBytes = 1 + 8 + 8
-
-// PermitEarlyElection returns a copy of a heartbeat that lets its receiver replace the sender early, once
-// the given lease has expired. It also tells the round trip, which a follower cannot measure.
-func PermitEarlyElection(heartbeat *raft.AppendEntriesRequest, lease, roundTrip time.Duration) *raft.AppendEntriesRequest {
-	c := *heartbeat
-	b := binary.BigEndian.AppendUint64(make([]byte, 1, offerBytes), uint64(lease))
-	c.Leader = binary.BigEndian.AppendUint64(b, uint64(roundTrip)) //nolint:staticcheck // deprecated, and still sent
-	return &c
-}
-
 // GrantedLease returns how much of the lease that a heartbeat asked for its acknowledgement grants.
 func GrantedLease(resp raft.RPCHeader, asked time.Duration) time.Duration {
 	if flagsIn(resp.Addr)&leaseWithheld != 0 {

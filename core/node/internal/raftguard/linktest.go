@@ -7,9 +7,6 @@ import "github.com/hashicorp/raft"
 // the answer follows the report in the response (see sendtime.go), because the connection for heartbeats
 // may be the only one that works. A member of an older release ignores the question.
 
-// linkTestMark is the Leader field of such a heartbeat; see toldcommit.go.
-const linkTestMark = "\x00links"
-
 // AskForLinkTest asks a member to test its links, and reports whether they have just passed a test.
 func (r *Raft) AskForLinkTest(s raft.Server, term uint64) (passed bool) {
 	var resp raft.AppendEntriesResponse
@@ -18,11 +15,6 @@ func (r *Raft) AskForLinkTest(s raft.Server, term uint64) (passed bool) {
 		return false
 	}
 	return flagsIn(resp.Addr)&linksPassed != 0
-}
-
-// AsksForLinkTest reports whether a request comes from [Raft.AskForLinkTest].
-func AsksForLinkTest(request *raft.AppendEntriesRequest) bool {
-	return string(attachment(request)) == linkTestMark
 }
 
 // CannotForward reports whether a member has said in its last report that it cannot forward requests to its

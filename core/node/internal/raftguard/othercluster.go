@@ -1,12 +1,7 @@
 package raftguard
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -32,47 +27,6 @@ import (
 //
 // This file can be deleted when Raft's requests name their cluster.
 
-// clusterTag is a hash of a cluster's id, or 0 for none.
-type clusterTag uint32
-
-// tagPrefix precedes the tag at the end of a field. No tagged field has a length that toldcommit.go or
-// grantedlease.go recognize.
-const tagPrefix = "\x00cluster"
-
-func tagOf(clusterID string) clusterTag {
-	if clusterID == "" {
-		return 0
-	}
-	sum := sha256.Sum256([]byte(clusterID))
-	return clusterTag(max(binary.BigEndian.Uint32(sum[:]), 1))
-}
-
-// newRun returns the run of a node that is starting.
-func (t clusterTag) newRun() uint64 { return t.inRun(2 + 2*rand.Uint64N(1<<31-1)) }
-
-// inRun returns run with the tag. The result for an unknown run matches no node's.
-func (t clusterTag) inRun(run uint64) uint64 { return uint64(t)<<32 | run&(1<<32-1) }
-
-// after returns a copy of field that ends with the tag.
-func (t clusterTag) after(field []byte) []byte {
-	return slices.Concat(field, []byte(tagPrefix), binary.BigEndian.AppendUint32(nil, uint32(t)))
-}
-
-// cutTag is the inverse of [clusterTag.after].
-func cutTag(field []byte) (before []byte, t clusterTag) {
-	end := max(len(field)-4, 0)
-	if before, ok := bytes.CutSuffix(field[:end], []byte(tagPrefix)); ok {
-		return before, clusterTag(binary.BigEndian.Uint32(field[end:]))
-	}
-	return field, 0
-}
-
-// attachment returns the Leader field of a request without the tag.
-func attachment(request *raft.AppendEntriesRequest) []byte {
-	field, _ := cutTag(request.Leader) //nolint:staticcheck // deprecated, and still sent
-	return field
-}
-
 // TagHeartbeat returns a tagged copy of a heartbeat or a probe for id. It returns any other request as it
 // is, because [Raft.Stamp] tags those. A member that is known to run an older release gets no tag: it would
 // ignore the rest of the field too, which is safe but rules out early elections.
@@ -85,18 +39,6 @@ func (r *Raft) TagHeartbeat(id raft.ServerID, request *raft.AppendEntriesRequest
 	}
 	c := *request
 	c.Leader = r.cluster.after(c.Leader) //nolint:staticcheck // deprecated, and still sent
-	return &c
-}
-
-func (r *Raft) tagVote(request *raft.RequestVoteRequest) *raft.RequestVoteRequest {
-	c := *request
-	c.Candidate = r.cluster.after(c.Candidate) //nolint:staticcheck // deprecated, and still sent
-	return &c
-}
-
-func (r *Raft) tagSnapshot(request *raft.InstallSnapshotRequest) *raft.InstallSnapshotRequest {
-	c := *request
-	c.Leader = r.cluster.after(c.Leader)
 	return &c
 }
 

@@ -27,16 +27,6 @@ type reading struct {
 	since time.Duration // since that start
 }
 
-const readingBytes = 16
-
-func (r reading) append(b []byte) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, r.run), uint64(r.since))
-}
-
-func readingIn(b []byte) reading {
-	return reading{binary.BigEndian.Uint64(b), time.Duration(binary.BigEndian.Uint64(b[8:]))}
-}
-
 // follower is what a member has reported in its responses to heartbeats.
 type follower struct {
 	older   bool          // it runs a release that reports nothing
@@ -47,10 +37,6 @@ type follower struct {
 	lease   time.Duration // likewise; see leaseIn
 	flags   byte          // likewise
 }
-
-// reportBytes is the length of a report: a byte that no address starts with, the monotonic clock, the
-// disk, and the wall clock.
-const reportBytes = 1 + readingBytes + diskBytes + 8
 
 // maxDrift is the fraction by which one clock may run slower than another: one in a thousand.
 const maxDrift = 1000
@@ -154,13 +140,6 @@ func (r *Raft) report(d diverted) {
 	}
 }
 
-// The flags in the byte that follows a report. Older releases send none.
-const (
-	linksPassed   = 1 << iota // see linktest.go
-	leaseWithheld             // see grantedlease.go
-	cannotForward             // see linktest.go
-)
-
 func (r *Raft) newReport(flags byte) []byte {
 	if r.config.LinksPassed != nil && r.config.LinksPassed() {
 		flags |= linksPassed
@@ -172,21 +151,6 @@ func (r *Raft) newReport(flags byte) []byte {
 	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes+1+8)))
 	b = append(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())), flags)
 	return binary.BigEndian.AppendUint64(b, uint64(r.config.Raft.LeaderLeaseTimeout))
-}
-
-// leaseIn returns the longest lease that a member grants, which follows the flags. It is 0 for older releases.
-func leaseIn(report []byte) time.Duration {
-	if len(report) < reportBytes+1+8 || report[0] != 0 {
-		return 0
-	}
-	return time.Duration(binary.BigEndian.Uint64(report[reportBytes+1:]))
-}
-
-func flagsIn(report []byte) byte {
-	if len(report) <= reportBytes || report[0] != 0 {
-		return 0
-	}
-	return report[reportBytes]
 }
 
 // NoteReport records the report in id's response to a heartbeat or a request for a vote that was
