@@ -11,7 +11,7 @@ import (
 // hashicorp/raft keeps a leader whose disk hangs or is slow, because its heartbeats need no disk
 // (hashicorp/raft#503). To decide whether another member would do better, a leader must know the
 // others' disks as well as its own. So each node times its writes, and a follower reports the result
-// after its clock in each response to a heartbeat; see sendtime.go.
+// in each response to a heartbeat; see wire.go.
 
 // Disk describes the writes to a node's log store. Its durations exclude pauses of the process.
 type Disk struct {

@@ -45,7 +45,9 @@
 //   - storepanic.go: an error of the log store at startup is a panic
 //   - shutdown.go: Raft does not stop while another node is paused
 //   - logger.go: the log repeats each attempt
-//   - wire.go, sendtime.go, wallclock.go, earlycommit.go: what keyval adds to requests and responses
+//   - sendtime.go, wallclock.go, earlycommit.go: what keyval adds to requests and responses
+//
+// wire.go has the bytes of all that keyval sends in the unused fields of Raft's messages.
 //
 // # Faults that other packages fix
 //

@@ -1,7 +1,6 @@
 package raftguard
 
 import (
-	"encoding/binary"
 	"sync"
 	"time"
 
@@ -23,11 +22,12 @@ import (
 
 // GrantedLease returns how much of the lease that a heartbeat asked for its acknowledgement grants.
 func GrantedLease(resp raft.RPCHeader, asked time.Duration) time.Duration {
-	if flagsIn(resp.Addr)&leaseWithheld != 0 {
+	p, _ := reportIn(resp.Addr)
+	if p.flags&leaseWithheld != 0 {
 		return 0
 	}
-	if longest := leaseIn(resp.Addr); longest > 0 && !rule.Off(rule.ShorterLease) {
-		return min(asked, longest)
+	if p.lease > 0 && !rule.Off(rule.ShorterLease) {
+		return min(asked, p.lease)
 	}
 	return asked
 }
@@ -67,12 +67,10 @@ func (p *promises) agreed(term uint64) bool {
 // the leader may count it toward its lease.
 func (r *Raft) grantLease(heartbeat *raft.AppendEntriesRequest) bool {
 	p, lease := &r.promises, r.config.Raft.HeartbeatTimeout
-	offer := attachment(heartbeat)
-	permits := len(offer) == offerBytes && offer[0] == 0
+	offered, roundTrip, permits := attachedOffer(heartbeat)
 	if permits {
-		lease = time.Duration(binary.BigEndian.Uint64(offer[1:]))
-		lease += lease / 10 // this node's clock may run faster
-		r.detector.noteDelay(time.Duration(binary.BigEndian.Uint64(offer[9:])))
+		lease = offered + offered/10 // this node's clock may run faster
+		r.detector.noteDelay(roundTrip)
 	}
 	if lease > r.config.Raft.HeartbeatTimeout && !rule.Off(rule.ShorterLease) {
 		return false // a leader of an older release would count all of it

@@ -11,14 +11,9 @@ import (
 // the entries of its former leader wherever indexes and terms match, and its state then mixes both
 // clusters' data. keyval's transports refuse such a connection, but raft.NetworkTransport does not. So each
 // request that can change a term, a vote or a log carries a tag of its cluster, where older releases
-// ignore it:
+// ignore it; see wire.go.
 //
-//   - A stamp (see sendtime.go) must keep its length, so the tag is the upper half of its run. Runs are even,
-//     because the last release takes an odd one to have no tag.
-//   - In a heartbeat, a request for a vote and a snapshot, it ends the deprecated field with the sender's
-//     address.
-//
-// A pre-vote and TimeoutNow have no such field. The former changes nothing, and transport/guard accepts the
+// A pre-vote and TimeoutNow have no field for it. The former changes nothing, and transport/guard accepts the
 // latter only from the current leader.
 //
 // A request has no tag if it comes from an older release, is meant for one, or has lost the field in transit.
@@ -38,7 +33,7 @@ func (r *Raft) TagHeartbeat(id raft.ServerID, request *raft.AppendEntriesRequest
 		return request
 	}
 	c := *request
-	c.Leader = r.cluster.after(c.Leader) //nolint:staticcheck // deprecated, and still sent
+	*leaderOf(&c) = r.cluster.after(*leaderOf(&c))
 	return &c
 }
 
@@ -76,14 +71,11 @@ func (r *Raft) checkCluster(request any) error {
 
 // tagIn returns the tag of a request, and warns if the transport drops it.
 func (r *Raft) tagIn(request *raft.AppendEntriesRequest) clusterTag {
-	if sent, ok := attachedTime(request); ok {
-		return clusterTag(sent.run >> 32)
-	}
-	field, tag := cutTag(request.Leader) //nolint:staticcheck // deprecated, and still sent
-	if len(field) == 0 && IsHeartbeat(request) && !r.warnedDropped.Swap(true) {
+	dropped := IsHeartbeat(request) && len(attachment(request)) == 0
+	if dropped && !r.warnedDropped.Swap(true) {
 		r.config.Logger.Warn("the transport drops the field Leader, so this node cannot tell another cluster's requests from its own: make it deliver every field")
 	}
-	return tag
+	return attachedTag(request)
 }
 
 // mayFollow reports whether this node accepts id as a leader or a candidate without a tag.

@@ -1,7 +1,6 @@
 package raftguard
 
 import (
-	"encoding/binary"
 	"sync"
 	"time"
 
@@ -18,12 +17,11 @@ import (
 // sum in each request that has a commit index. The request was sent no earlier than that, by the
 // follower's clock. The nodes' clocks need not agree.
 //
-// Raft never reads the address in the header of a response, so the follower's time is stored there.
-// A member of an older release leaves its address, and gets requests as toldcommit.go describes.
+// A member of an older release reports nothing, and gets only the commit index. wire.go has the layout.
 
 // reading is a time on a node's monotonic clock.
 type reading struct {
-	run   uint64        // differs for each start of the node (see othercluster.go); 0 if the time is unknown
+	run   uint64        // differs for each start of the node (see newRun); 0 if the time is unknown
 	since time.Duration // since that start
 }
 
@@ -34,7 +32,7 @@ type follower struct {
 	arrived time.Time     // when that response arrived
 	disk    Disk          // from the last response
 	wall    wallClock     // likewise
-	lease   time.Duration // likewise; see leaseIn
+	lease   time.Duration // likewise
 	flags   byte          // likewise
 }
 
@@ -69,23 +67,24 @@ func (f *followers) forget(id raft.ServerID) {
 }
 
 // note records the report in the response to a heartbeat that was sent at the given time.
-func (f *followers) note(id raft.ServerID, sent time.Time, report []byte) {
+func (f *followers) note(id raft.ServerID, sent time.Time, addr []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.m == nil {
 		f.m = make(map[raft.ServerID]follower)
 	}
-	if len(report) < reportBytes || report[0] != 0 {
+	p, ok := reportIn(addr)
+	if !ok {
 		f.m[id] = follower{older: true}
 		return
 	}
-	known, clock, now := f.m[id], readingIn(report[1:]), time.Now()
+	known, clock, now := f.m[id], p.clock, time.Now()
 	stopped := known.clockAt(sent).since > clock.since // as while its machine was suspended
 	if clock.run != known.clock.run || clock.since >= known.clockAt(now).since || stopped {
 		known = follower{clock: clock, arrived: now}
 	}
-	known.disk, known.lease, known.flags = diskIn(report[1+readingBytes:]), leaseIn(report), flagsIn(report)
-	known.wall = wallClock{int64(binary.BigEndian.Uint64(report[1+readingBytes+diskBytes:])), sent, now}
+	known.disk, known.lease, known.flags = p.disk, p.lease, p.flags
+	known.wall = wallClock{p.unixMilli, sent, now}
 	f.m[id] = known
 }
 
@@ -148,9 +147,7 @@ func (r *Raft) newReport(flags byte) []byte {
 		flags |= cannotForward
 	}
 	disk, _ := r.Disk()
-	b := disk.append(reading{r.run, time.Since(r.began)}.append(make([]byte, 1, reportBytes+1+8)))
-	b = append(binary.BigEndian.AppendUint64(b, uint64(r.ownClock())), flags)
-	return binary.BigEndian.AppendUint64(b, uint64(r.config.Raft.LeaderLeaseTimeout))
+	return report{reading{r.run, time.Since(r.began)}, disk, r.ownClock(), flags, r.config.Raft.LeaderLeaseTimeout}.encode()
 }
 
 // NoteReport records the report in id's response to a heartbeat or a request for a vote that was

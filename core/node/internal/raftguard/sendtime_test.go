@@ -26,9 +26,9 @@ func TestFollowerClock(t *testing.T) {
 			{"a restart", func() { run, began = 2, time.Now() }, 3 * time.Second, 3 * time.Second},
 		} {
 			step.before()
-			sent, report := time.Now(), Disk{}.append(reading{run, time.Since(began)}.append([]byte{0}))
+			sent, addr := time.Now(), report{clock: reading{run, time.Since(began)}}.encode()
 			time.Sleep(step.back)
-			p.note("n1", sent, append(report, make([]byte, 8)...))
+			p.note("n1", sent, addr)
 			got := p.of("n1").clockAt(time.Now())
 			if lag := time.Since(began) - got.since; got.run != run || lag < 0 || lag > step.lag {
 				t.Errorf("after %s: run %d lags by %v, want run %d and 0 to %v", step.name, got.run, lag, run, step.lag)

@@ -7,7 +7,7 @@ import (
 
 // A leader dates each entry, so one machine with a wrong clock could falsify the history. Members
 // therefore report their wall clocks with their votes and their responses to heartbeats (see
-// sendtime.go), and the leader uses the median.
+// wire.go), and the leader uses the median.
 
 const (
 	// clockSlack is how far this node's clock may be from another's and still agree with it.
