@@ -39,7 +39,10 @@ func (s *State) forgetUnencrypted() {
 		c := h.change(n - 1)
 		if c.rec.encrypted() && strings.HasPrefix(c.rec.key(), kubernetesPrefix) &&
 			(c.old.unencrypted() || s.versionOf(c.rec.key(), h.oldest).unencrypted()) {
-			h.forget(c.revision)
+			alone := h.after(c.revision)-h.after(c.revision-1) == 1 // as all of Kubernetes' writes are
+			if h.forget(c.revision); alone {
+				h.rewrite = c.rec
+			}
 			return
 		}
 	}

@@ -122,3 +122,25 @@ func TestNextCompactionDropsWhatAnOlderVersionOrARestoreHasLeft(t *testing.T) {
 		t.Error("after the restore, a backup has the plain text")
 	}
 }
+
+func TestCompactedRewriteCanBeWatched(t *testing.T) {
+	encrypt := put(secretKey, cipherText)
+	both := command.Write(command.Put([]byte("a"), nil), encrypt.GetWrite().GetMutations()[0])
+	for rewrite, want := range map[*pb.Command]bool{encrypt: true, both: false} {
+		v := (&versioned{New(), t, newest}).must(put("a", ""), put(secretKey, "hunter2"), rewrite).compactAsEtcd()
+		events, _, err := v.Events(Range{}, Position{Revision: 2}, 0)
+		if !want {
+			if err == nil {
+				t.Errorf("got %+v for a revision with two changes, want an error", events)
+			}
+			continue
+		}
+		if err != nil || len(events) != 1 || events[0].Value.String() != cipherText || !events[0].old.empty() {
+			t.Errorf("got %+v, %v, want the rewrite without the previous version", events, err)
+		}
+		v.must(put("a", ""), put("a", ""), command.Compact(4))
+		if events, _, err := v.Events(Range{}, Position{Revision: 3}, 0); err == nil {
+			t.Errorf("after the next compaction: got %+v, want an error", events)
+		}
+	}
+}

@@ -51,6 +51,9 @@ type history struct {
 	// asEtcd is the revision of the last compaction by etcd's API that this replica has applied. It is
 	// not part of the replicated state.
 	asEtcd uint64
+	// rewrite is the only change of the revision oldest, if [State.forgetUnencrypted] has discarded that. It
+	// can still be watched. It is not part of the replicated state either.
+	rewrite record
 	// Sums before floor.
 	bytesBefore, sumBefore uint64
 
@@ -64,6 +67,14 @@ func newHistory() history { return history{first: 1, floor: 1, next: 1} }
 // has the changes of the backup, which only questions about the past may use: a watcher or a listing
 // must not continue across the gap.
 func (h *history) earliest() uint64 { return max(h.oldest, h.resumed) }
+
+// watchable returns the oldest revision after which clients can watch.
+func (h *history) watchable() uint64 {
+	if !h.rewrite.empty() && h.compacted == h.earliest() {
+		return h.oldest - 1
+	}
+	return h.earliest()
+}
 
 func (h *history) change(n uint64) *change {
 	invariants.Step()
@@ -160,7 +171,7 @@ func (h *history) forget(oldest uint64) {
 	if oldest <= h.oldest {
 		return
 	}
-	h.oldest = oldest
+	h.oldest, h.rewrite = oldest, record{}
 	if n := h.search(func(c *change) bool { return c.revision > oldest }); n > h.floor {
 		last := h.change(n - 1)
 		h.floor, h.bytesBefore, h.sumBefore = n, last.bytes, last.sum
@@ -232,6 +243,7 @@ func (s *State) compactTo(c *pb.Compact) error {
 }
 
 func (s *State) compactHistory(c *pb.Compact) error {
+	reached := s.compactedTo(c)
 	if revision := c.GetRevision(); revision > 0 && s.since(version10) {
 		if c.GetLossless() > 0 {
 			revision = min(revision+1, s.revision)
@@ -239,11 +251,11 @@ func (s *State) compactHistory(c *pb.Compact) error {
 		s.history.compacted = max(s.history.compacted, revision)
 	}
 	switch h, revision := &s.history, c.GetRevision(); {
-	case revision == 0 && h.earliest() == 0 && c.GetLossless() > h.lossless:
+	case reached:
+		return &CompactedError{Oldest: h.earliest()}
+	case revision == 0:
 		h.lossless = c.GetLossless()
 		return nil
-	case revision <= h.earliest():
-		return &CompactedError{Oldest: h.earliest()}
 	default:
 		if h.forget(revision); c.GetLossless() > 0 {
 			h.asEtcd = revision
@@ -252,12 +264,17 @@ func (s *State) compactHistory(c *pb.Compact) error {
 	}
 }
 
-// reached reports whether the history is compacted as far as c requests.
-func (h *history) reached(c *pb.Compact) bool {
-	if c.GetRevision() > 0 {
+// compactedTo reports whether the history is compacted as far as c requests.
+func (s *State) compactedTo(c *pb.Compact) bool {
+	switch h := &s.history; {
+	case c.GetRevision() == 0:
+		return h.earliest() > 0 || h.lossless >= c.GetLossless()
+	case c.GetLossless() > 0 && c.GetRevision() == h.compacted && s.since(version13):
+		// This client of etcd's API asks for one revision more than the last, whatever forgetUnencrypted has added.
+		return h.earliest() > c.GetRevision()
+	default:
 		return h.earliest() >= c.GetRevision()
 	}
-	return h.earliest() > 0 || h.lossless >= c.GetLossless()
 }
 
 // compact forgets the revisions beyond the limits in effect.

@@ -139,7 +139,7 @@ func (s *State) checkScan(q *pb.Scan, n *txnNeeds) error {
 	if _, err := s.readable(q.GetRevision()); err != nil {
 		return err
 	}
-	if c := q.GetRefusedAfter(); c != nil && s.since(version5) && q.GetRevision() != s.revision && s.history.reached(c) {
+	if c := q.GetRefusedAfter(); c != nil && s.since(version5) && q.GetRevision() != s.revision && s.compactedTo(c) {
 		return &CompactedError{Oldest: s.history.earliest()}
 	}
 	if q.GetRevision() != 0 {

@@ -258,6 +258,9 @@ var versionChanges = []struct {
 	{version13, "a compaction drops what Kubernetes has encrypted", func(v *versioned) bool {
 		return !v.must(put(secretKey, "hunter2"), put(secretKey, cipherText)).compactAsEtcd().holds("hunter2")
 	}},
+	{version13, "etcd's clients can compact to the revision after the last compaction", func(v *versioned) bool {
+		return v.must(put("a", ""), put("a", ""), command.Compact(1)).try(command.CompactAsEtcd(1)).Err == nil
+	}},
 }
 
 func grantSeven() *pb.Command { return command.GrantLeaseWithID(7, time.Minute) }

@@ -675,3 +675,34 @@ func TestWatchRequiresReadPermission(t *testing.T) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
 }
+
+// The plain version is gone, although the history otherwise keeps the revision before a compaction.
+func TestCompactionToTheRevisionThatEncrypts(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, w *virtualCluster) {
+		n := w.leader()
+		for _, put := range []string{"a=1", "/registry/s=plain", "/registry/s=k8s:enc:x", "a=2", "a=3"} { // from revision 2 to 6
+			n.put(t, put)
+		}
+		s, id := n.watch(t, t.Context()), 0
+		for _, compacted := range []int64{4, 5} {
+			n.compact(t, compacted)
+			for _, revision := range []int64{compacted - 1, compacted} {
+				read := &pb.RangeRequest{Key: []byte("a"), Revision: revision}
+				_, rangeErr := n.Range(t.Context(), read)
+				_, txnErr := n.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{reading(read)}})
+				if want := revision == compacted; (rangeErr == nil) != want || (txnErr == nil) != want {
+					t.Errorf("revision %d, compacted at %d: got %v and %v, want success: %t", revision, compacted, rangeErr, txnErr, want)
+				}
+			}
+			s.create(since(compacted - 1))
+			s.want("from the revision before", fmt.Sprint(id, " at 6 created"), fmt.Sprint(id, " at 6 canceled compacted ", compacted))
+			if id++; compacted == 4 {
+				s.create(&pb.WatchCreateRequest{Key: []byte("/registry/s"), StartRevision: 4, PrevKv: true})
+				s.want("the object", "1 at 6 created", "1 at 4, /registry/s=k8s:enc:x 3/4 v2")
+				s.create(&pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 4, PrevKv: true})
+				s.want("another key", "2 at 6 created", "2 at 6, a=2 2/5 v2 was a=1 2/2 v1, a=3 2/6 v3 was a=2 2/5 v2")
+				id += 2
+			}
+		}
+	})
+}
