@@ -41,7 +41,7 @@ var errExamined = fmt.Errorf("%w: it may compare, sort or keep at most %d MiB of
 	ErrAnswerTooLarge, maxExamined>>20)
 
 // examine counts a number of passes over the first bytes of a value, and reports whether the transaction is
-// still within maxExamined. Replicas may pack and sort differently, so it counts the worst case.
+// still within maxExamined. Replicas may pack differently, so it counts as if all values were packed.
 func (s *State) examine(n *txnNeeds, size, passes int) bool {
 	if s.since(version13) {
 		n.examined += int64(max(0, size-freeBytes)) * int64(passes)
@@ -62,8 +62,8 @@ func comparedBytes(c *pb.Compare, rec record) int {
 	return min(size, operand)
 }
 
-// sortPasses returns about how often a scan compares each value, or 0 if it does not sort by values. added is
-// the number of keys that the transaction may have added to its range.
+// sortPasses returns about how often a scan examines each value that the transaction has put into its range, or 0
+// if it does not sort by values. added is the number of those values.
 func (s *State) sortPasses(q *pb.Scan, added int) int {
 	by := q.GetSelection()
 	if by.GetOrder() != pb.Selection_ORDER_VALUE {
@@ -197,18 +197,20 @@ func (s *State) measureScan(q *pb.Scan, n *txnNeeds) error {
 	upper := s.visitLimit()
 	unchanged := func(yield func(record) bool) {
 		for rec := range s.recordsIn(q) {
-			if n.visited++; n.visited > upper {
-				return
-			}
-			if changed.has(rec.key()) {
-				continue
-			}
-			if passes > 0 && !s.examine(n, rec.fields().value.Len(), passes) || !yield(rec) {
+			if n.visited++; n.visited > upper || !changed.has(rec.key()) && !yield(rec) {
 				return
 			}
 		}
 	}
-	for rec := range s.selected(q, unchanged) {
+	compare := func(a, b Value) int {
+		if n.examined > maxExamined {
+			return 0
+		}
+		order, size := a.comparePrefixes(b)
+		s.examine(n, size, 2)
+		return order
+	}
+	for rec := range s.selected(q, unchanged, compare) {
 		if n.read += size(rec.size(), rec.fields().value.Len()); n.read > n.limit.bytes {
 			break
 		}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -226,7 +227,7 @@ func TestExaminedValuesAreBounded(t *testing.T) {
 		"another length":           {command.Txn(compare(128, command.NotEqual, value[1:]), nil, nil), false},
 		"behind a false one":       {command.Txn(compare(128, command.Greater, greater), nil, nil), false},
 		"a sort":                   {command.Txn(nil, sorts(1, byValue, 1000), nil), false},
-		"sorts":                    {command.Txn(nil, sorts(6, byValue, keys), nil), true},
+		"sorts":                    {command.Txn(nil, sorts(22, byValue, keys), nil), true},
 		"a sort and comparisons":   {command.Txn(almostAll, sorts(1, byValue, 1), nil), true},
 		"sorts of its own writes":  {command.Txn(almostAll, rewrite(sorts(3, byValue, 1)), nil), true},
 		"sorts by version":         {command.Txn(nil, sorts(128, pb.Selection_ORDER_VERSION, 1), nil), false},
@@ -257,6 +258,39 @@ func TestScansOfPastRangesAreBounded(t *testing.T) {
 		r := applyIn(s, newest, pastScans(100, "a", "b"), pastScans(101, "a", "b"), pastScans(101, "a", "a\x00"))
 		if r[0].Err != nil || !errors.Is(r[1].Err, ErrAnswerTooLarge) || r[2].Err != nil {
 			t.Errorf("got %v for 100 ranges, %v for 101, and %v for single keys; want only the second refused", r[0].Err, r[1].Err, r[2].Err)
+		}
+	}
+}
+
+// A sort counts what its comparisons read, and not the size of the values.
+func TestSortCountsThePrefixesThatDecide(t *testing.T) {
+	const keys, size = 1000, 20_000
+	for common, refused := range map[int]bool{0: false, 1000: false, size - 8: true} {
+		s, random := New(), rand.New(rand.NewPCG(1, 2))
+		for i := range keys {
+			value := make([]byte, size)
+			binary.BigEndian.PutUint64(value[common:], random.Uint64())
+			applyIn(s, newest, command.Write(command.Put(fmt.Append(nil, i), value)))
+		}
+		sort := command.Scan(&pb.Scan{KeysOnly: true, Selection: &pb.Selection{Order: pb.Selection_ORDER_VALUE, Limit: keys}})
+		if err := applyIn(s, newest, command.Txn(nil, []*pb.Operation{sort}, nil))[0].Err; errors.Is(err, errExamined) != refused || !refused && err != nil {
+			t.Errorf("%d bytes in common: got %v, want it refused: %t", common, err, refused)
+		}
+	}
+}
+
+// Replicas must agree on the count, and so must releases that write the same format.
+func TestSortCountIsUnchanged(t *testing.T) {
+	defer func(was bool) { packAll = was }(packAll)
+	for _, packAll = range []bool{false, true} {
+		s := New()
+		for i := range 100 {
+			applyIn(s, newest, command.Write(command.Put(fmt.Append(nil, i), append(make([]byte, i*37%100*4), byte(i)))))
+		}
+		n := txnNeeds{limit: answerLimit{bytes: maxAnswer}}
+		err := s.measureScan(&pb.Scan{Selection: &pb.Selection{Order: pb.Selection_ORDER_VALUE, Limit: 10}}, &n)
+		if want := int64(120_682); err != nil || n.examined != want {
+			t.Errorf("packed: %t: the sort counts %d bytes, %v, want %d", packAll, n.examined, err, want)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func (s *State) scan(q *pb.Scan) (items []KeyValue, count uint64) {
 	if q.GetCountOnly() {
 		return nil, count
 	}
-	for rec := range s.selected(q, s.recordsIn(q)) {
+	for rec := range s.selected(q, s.recordsIn(q), Value.Compare) {
 		kv := rec.keyValue()
 		if q.GetKeysOnly() {
 			kv.Value = Value{}
@@ -73,11 +73,11 @@ func (s *State) recordsIn(q *pb.Scan) iter.Seq[record] {
 }
 
 // selected yields the records of a range that a scan returns.
-func (s *State) selected(q *pb.Scan, all iter.Seq[record]) iter.Seq[record] {
+func (s *State) selected(q *pb.Scan, all iter.Seq[record], compare func(a, b Value) int) iter.Seq[record] {
 	if by := q.GetSelection(); by != nil && s.since(version5) {
 		all = withinBounds(all, by)
 		if by.GetLimit() > 0 && (by.GetOrder() != pb.Selection_ORDER_UNSPECIFIED || by.GetDescending()) {
-			all = slices.Values(smallest(all, by.GetLimit(), orderOf(by)))
+			all = slices.Values(smallest(all, by.GetLimit(), orderOf(by, compare)))
 		}
 		all = atMost(all, by.GetLimit())
 	}
@@ -113,8 +113,10 @@ func atMost(all iter.Seq[record], n uint64) iter.Seq[record] {
 
 // smallest returns the first n records of an order, sorted. It holds at most twice as many.
 func smallest(all iter.Seq[record], n uint64, order func(a, b record) int) (first []record) {
+	var scratch []record
 	cut := func() {
-		slices.SortFunc(first, order)
+		scratch = slices.Grow(scratch, len(first)/2)
+		mergeSort(first, scratch, order)
 		first = first[:min(n, uint64(len(first)))]
 	}
 	var last record // of the first n at the latest cut
@@ -131,9 +133,30 @@ func smallest(all iter.Seq[record], n uint64, order func(a, b record) int) (firs
 	return first
 }
 
-// orderOf returns the sort order of a selection. It is a total order, so replicas agree whichever
-// algorithm they sort with.
-func orderOf(by *pb.Selection) func(a, b record) int {
+// mergeSort sorts records. Its comparisons count toward a transaction's limit, so all replicas must make the
+// same ones, which package slices does not promise across releases of Go.
+func mergeSort(records, scratch []record, order func(a, b record) int) {
+	if len(records) < 2 {
+		return
+	}
+	left, right := records[:len(records)/2], records[len(records)/2:]
+	mergeSort(left, scratch, order)
+	mergeSort(right, scratch, order)
+	if order(left[len(left)-1], right[0]) < 0 {
+		return
+	}
+	left = append(scratch[:0], left...)
+	for i := 0; len(left) > 0; i++ {
+		if len(right) > 0 && order(right[0], left[0]) < 0 {
+			records[i], right = right[0], right[1:]
+		} else {
+			records[i], left = left[0], left[1:]
+		}
+	}
+}
+
+// orderOf returns the sort order of a selection, which is total.
+func orderOf(by *pb.Selection, compare func(a, b Value) int) func(a, b record) int {
 	return func(a, b record) (order int) {
 		switch by.GetOrder() {
 		case pb.Selection_ORDER_VERSION:
@@ -143,7 +166,7 @@ func orderOf(by *pb.Selection) func(a, b record) int {
 		case pb.Selection_ORDER_MOD_REVISION:
 			order = cmp.Compare(a.mod(), b.mod())
 		case pb.Selection_ORDER_VALUE:
-			order = a.fields().value.Compare(b.fields().value)
+			order = compare(a.fields().value, b.fields().value)
 		default:
 			order = cmp.Compare(a.key(), b.key())
 		}

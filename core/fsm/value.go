@@ -108,12 +108,19 @@ func (v Value) Compare(w Value) (order int) {
 	if !v.Packed() && !w.Packed() {
 		return strings.Compare(v.data, w.data)
 	}
-	order = strings.Compare(v.head(), w.head())
-	for n, shorter := headBytes, min(v.Len(), w.Len()); order == 0 && n < shorter; {
-		n = min(16*n, shorter)
+	order, _ = v.comparePrefixes(w)
+	return order
+}
+
+// comparePrefixes also returns the length of the prefixes that decided. That does not depend on whether the
+// values are packed. It counts toward a transaction's limit, so changing it needs a new format.
+func (v Value) comparePrefixes(w Value) (order, n int) {
+	order, n = strings.Compare(v.head(), w.head()), headBytes
+	for shorter := min(v.Len(), w.Len()); order == 0 && n < shorter; {
+		n = min(4*n, shorter)
 		v.usePrefix(n, func(a []byte) { w.usePrefix(n, func(b []byte) { order = bytes.Compare(a, b) }) })
 	}
-	return cmp.Or(order, cmp.Compare(v.Len(), w.Len()))
+	return cmp.Or(order, cmp.Compare(v.Len(), w.Len())), n
 }
 
 // Equal reports whether v and w have the same bytes.
