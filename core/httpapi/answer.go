@@ -21,9 +21,6 @@ import (
 //     takes the result from its own state machine, which applies the same entry, and answers like the leader would.
 
 const (
-	// maxForwardedAnswer is about what a transaction of this API can read, so a follower that lags can answer
-	// those. A larger answer would take most of the memory, and delay the others on the follower's stream.
-	maxForwardedAnswer = 16 << 20
 	// answerCopies is how often an answer is in memory on its way into a stream.
 	answerCopies = 3
 	// itemBytes estimates an item of an answer without its key and its value.
@@ -63,8 +60,8 @@ func (m memory) tryReserve(n int) (reserved int64, ok bool) {
 // reserveForwarded is tryReserve for the leader's answer to a follower.
 func (m memory) reserveForwarded(result *fsm.Result) (reserved int64, ok bool) {
 	size := answerSize(result.Steps)
-	if size <= smallBody || size > maxForwardedAnswer {
-		return 0, size <= smallBody
+	if size <= smallBody {
+		return 0, true
 	}
 	return m.tryReserve(answerCopies * size)
 }

@@ -61,8 +61,7 @@ func TestForwardedAnswerCountsTowardMemory(t *testing.T) {
 		sent, answered           bool
 	}{
 		"it fits":                    {values: 1, behind: true, sent: true, answered: true},
-		"it is large":                {values: 17, behind: true, sent: true, answered: true},
-		"it is too large":            {values: 129, answered: true},
+		"it is large":                {values: 129, behind: true, sent: true, answered: true},
 		"the leader is full":         {values: 1, fullLeader: true, answered: true},
 		"the follower is full":       {values: 1, fullFollower: true, sent: true, answered: true},
 		"a full follower is behind":  {values: 1, fullFollower: true, behind: true, sent: true},
