@@ -49,8 +49,9 @@ type call struct {
 	invalid   error // why its options are refused
 	byDefault bool  // the caller of a read named no level
 
-	refusals refusals        // of its attempts so far
-	inUse    context.Context // ends the current attempt if its node is abandoned; nil if it must stay there
+	refusals   refusals // of its attempts so far
+	unanswered []unanswered
+	inUse      context.Context // ends the current attempt if its node is abandoned; nil if it must stay there
 }
 
 func (c *call) reads() bool { return c.method == http.MethodGet || c.dryRun }

@@ -83,6 +83,7 @@ type Client struct {
 	leader      atomic.Pointer[leader] // nil while unknown
 	finding     sync.Mutex             // held while looking for the leader
 
+	abandoned abandonedWrites
 	probes    atomic.Pointer[scope] // of the background probes; Close ends it
 	state     atomic.Pointer[clusterState]
 	comparing sync.Mutex // held while finding out which cluster the endpoints belong to

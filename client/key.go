@@ -84,7 +84,7 @@ func (c *Client) DeleteRange(ctx context.Context, r Range) (Written, error) {
 var onlyRevision = []byte(`{"revision":`)
 
 func (c *Client) write(ctx context.Context, r *call) (Written, error) {
-	a, err := c.doOnce(ctx, r)
+	a, err := c.doInOrder(ctx, r)
 	if err != nil {
 		return Written{}, err
 	}
@@ -104,7 +104,7 @@ func (c *Client) write(ctx context.Context, r *call) (Written, error) {
 
 // change sends a write that is applied at most once, and decodes the response.
 func (c *Client) change(ctx context.Context, r *call, into any) error {
-	a, err := c.doOnce(ctx, r)
+	a, err := c.doInOrder(ctx, r)
 	if err != nil {
 		return err
 	}

@@ -115,6 +115,9 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 		return response{}, mux.ErrNotStarted
 	}
 	result, err := s.Do(ctx, &o, until)
+	if pending, is := errors.AsType[*mux.PendingError](err); is {
+		r.unanswered = append(r.unanswered, unanswered{e, pending.Done})
+	}
 	if err != nil {
 		return response{}, fmt.Errorf("%s: %w", e.url, err)
 	}

@@ -21,12 +21,25 @@ var (
 	ErrBroken = errors.New("the stream broke")
 )
 
+// PendingError means that the wait for an operation has ended, although the node may still serve it.
+type PendingError struct {
+	Cause error
+	// Done receives one value once the operation has a result, or its stream has ended.
+	Done <-chan struct{}
+}
+
+func (e *PendingError) Error() string { return e.Cause.Error() }
+
+func (e *PendingError) Unwrap() error { return e.Cause }
+
 const (
 	// maxResult exceeds the size of any valid result, in bytes.
 	maxResult = 256 << 20
 
 	// idleTimeout is shorter than a node's timeout for idle streams.
 	idleTimeout = time.Minute
+	// overdueSilence is how long a stream may be silent while it has an operation whose time is up.
+	overdueSilence = 3 * time.Second
 )
 
 // Conn is the client side of a stream. It is safe for concurrent use, and batches the
@@ -56,6 +69,7 @@ type Conn struct {
 type waiter struct {
 	until    time.Time // zero for no deadline
 	received uint64    // Conn.received when the operation was sent
+	pending  bool      // its caller has left with a PendingError
 	done     chan struct{}
 	result   Result
 	err      error
@@ -102,9 +116,11 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 }
 
 // Do assigns the operation a number, sends it and returns its result. After any error but
-// [ErrNotStarted], the operation may have been served or may still be. Do waits until ctx ends
-// or, if until is not zero, until that time, and then returns [context.DeadlineExceeded]. That
-// is cheaper than a context with a deadline.
+// [ErrNotStarted], the operation may have been served or may still be.
+//
+// Do waits until ctx ends, or until the given time, and then returns a [*PendingError]. If no result at all has
+// arrived by that time, the stream ends, so that other operations need not time out too. If until is zero, the
+// deadline of ctx has that effect, and Do returns the error of ctx.
 func (c *Conn) Do(ctx context.Context, o *Operation, until time.Time) (Result, error) {
 	return c.DoNotify(ctx, o, until, nil)
 }
@@ -123,8 +139,8 @@ func (c *Conn) DoNotify(ctx context.Context, o *Operation, until time.Time, queu
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-		if c.giveUp(o.Number, ctx.Err()) {
-			return Result{}, ctx.Err()
+		if err := c.giveUp(o.Number, w, ctx.Err()); err != nil {
+			return Result{}, err
 		}
 		<-w.done // the result arrived anyway
 	}
@@ -151,21 +167,27 @@ func (c *Conn) begin(o *Operation, w *waiter, until time.Time) error {
 	return nil
 }
 
-// expire fails the operations whose deadline has passed.
+// expire ends the wait for the operations whose time is up.
 func (c *Conn) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	c.nextDeadline = time.Time{}
 	for number, w := range c.waiting {
-		switch {
-		case w.until.IsZero():
-		case !now.Before(w.until):
-			c.forget(number, w, context.DeadlineExceeded)
-			w.err = context.DeadlineExceeded
-			w.done <- struct{}{}
-		case c.nextDeadline.IsZero() || w.until.Before(c.nextDeadline):
+		if w.until.IsZero() {
+			continue
+		}
+		overdue := !now.Before(w.until)
+		if overdue {
+			c.abortIfSilent(w)
+			w.until, w.received = now.Add(overdueSilence), c.received
+		}
+		if c.nextDeadline.IsZero() || w.until.Before(c.nextDeadline) {
 			c.nextDeadline = w.until
+		}
+		if overdue && !w.pending {
+			w.err = c.leavePending(number, w, context.DeadlineExceeded)
+			w.done <- struct{}{}
 		}
 	}
 	if !c.nextDeadline.IsZero() {
@@ -173,22 +195,32 @@ func (c *Conn) expire() {
 	}
 }
 
-// giveUp abandons an operation. It returns false if the result has already arrived.
-func (c *Conn) giveUp(number uint64, cause error) bool {
+// giveUp ends the wait of w, and returns its error. It returns nil if w is already done.
+func (c *Conn) giveUp(number uint64, w *waiter, cause error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := c.waiting[number]
-	if w != nil {
-		c.forget(number, w, cause)
+	switch {
+	case c.waiting[number] != w:
+		return nil
+	case !w.until.IsZero():
+		return c.leavePending(number, w, cause)
+	case errors.Is(cause, context.DeadlineExceeded):
+		c.abortIfSilent(w)
 	}
-	return w != nil
+	delete(c.waiting, number)
+	return cause
 }
 
-// forget drops an operation. If it timed out and no result at all has arrived since it was
-// sent, forget ends the stream, so that other operations need not time out too.
-func (c *Conn) forget(number uint64, w *waiter, cause error) {
-	delete(c.waiting, number)
-	if errors.Is(cause, context.DeadlineExceeded) && c.received == w.received {
+// leavePending replaces w with a waiter that has no caller.
+func (c *Conn) leavePending(number uint64, w *waiter, cause error) error {
+	done := make(chan struct{}, 1)
+	c.waiting[number] = &waiter{until: w.until, received: w.received, pending: true, done: done}
+	return &PendingError{cause, done}
+}
+
+// abortIfSilent ends the stream if no result has arrived while w has waited.
+func (c *Conn) abortIfSilent(w *waiter) {
+	if c.received == w.received {
 		c.cancel()
 		c.closing = true
 	}
