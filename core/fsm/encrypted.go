@@ -1,20 +1,17 @@
 package fsm
 
-import "strings"
+import "github.com/forkbikash/keyval/core/kubernetes"
 
 // Kubernetes turns on encryption at rest by rewriting its objects, and relies on the next compaction to
 // destroy their plain versions. This file removes those from the journal and the history.
 
-// encryptedPrefix begins each value that Kubernetes has encrypted, with any provider.
-const encryptedPrefix = "k8s:enc:"
-
 func (r record) encrypted() bool {
-	return !r.empty() && strings.HasPrefix(r.fields().value.head(), encryptedPrefix)
+	return !r.empty() && kubernetes.IsEncrypted(r.fields().value.head())
 }
 
 func (r record) unencrypted() bool { return !r.empty() && !r.encrypted() }
 
-func (e *edit) ofKubernetes() bool { return strings.HasPrefix(e.key(), kubernetesPrefix) }
+func (e *edit) ofKubernetes() bool { return kubernetes.IsObject(e.key()) }
 
 // dropUnencrypted removes the plain versions of each Kubernetes object that precede an encrypted version of
 // it, up to the compacted revision. It keeps no state, so it also finds what an earlier format or a restore
@@ -37,8 +34,10 @@ func (s *State) forgetUnencrypted() {
 	h := &s.history
 	for n := h.after(max(h.compacted, h.oldest)); n > h.floor; n-- {
 		c := h.change(n - 1)
-		if c.rec.encrypted() && strings.HasPrefix(c.rec.key(), kubernetesPrefix) &&
-			(c.old.unencrypted() || s.versionOf(c.rec.key(), h.oldest).unencrypted()) {
+		if !c.rec.encrypted() || !kubernetes.IsObject(c.rec.key()) {
+			continue
+		}
+		if c.old.unencrypted() || s.versionOf(c.rec.key(), h.oldest).unencrypted() {
 			alone := h.after(c.revision)-h.after(c.revision-1) == 1 // as all of Kubernetes' writes are
 			if h.forget(c.revision); alone {
 				h.rewrite = c.rec

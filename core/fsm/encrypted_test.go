@@ -8,6 +8,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 const secretKey, cipherText = "/registry/secrets/shop/db", "k8s:enc:aescbc:v1:key1:x"
@@ -100,7 +101,7 @@ func TestDroppedVersionIsUnknownAndNotAbsent(t *testing.T) {
 	const pod = "/registry/pods/a"
 	v := (&versioned{New(), t, newest}).must(put(pod, "1"), put(secretKey, "hunter2"), deleteKey(secretKey), deleteKey(pod), put(secretKey, cipherText), put("a", ""))
 	v.State = restored(t, v.compactAsEtcd().State)
-	page, err := v.Diff(DiffQuery{Range: Prefix(kubernetesPrefix), Then: 2, Past: true})
+	page, err := v.Diff(DiffQuery{Range: Prefix(kubernetes.Prefix), Then: 2, Past: true})
 	if err != nil || page.Incomplete || len(page.Items) != 2 || page.Items[0].Then == nil || !page.Items[1].Unknown {
 		t.Errorf("got %+v, %v, want the pod, and an unknown secret", page, err)
 	}

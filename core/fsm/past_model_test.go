@@ -16,6 +16,7 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 var (
@@ -282,7 +283,7 @@ func (m *pastModel) setClock() {
 func (m *pastModel) change() {
 	key, value := []byte(oneOf(m, pastKeys...)), fmt.Append(nil, m.IntN(oneOf(m, 3, 200)))
 	if string(key) == "/registry/1" && m.IntN(3) == 0 {
-		value, m.encrypted = []byte(encryptedPrefix), true
+		value, m.encrypted = []byte(kubernetes.EncryptedPrefix), true
 	}
 	switch n := m.IntN(20); {
 	case n < 9:
@@ -310,13 +311,13 @@ func (m *pastModel) change() {
 func (m *pastModel) compact() {
 	revision, before := m.quiet.Revision(), m.quiet.history.compacted
 	m.apply(oneOf(m, command.Compact(revision), command.CompactAsEtcd(max(revision, 2)-1)))
-	if m.version < version13 || revision <= max(before, 1) || m.states[revision]["/registry/1"].Value.String() != encryptedPrefix {
+	if m.version < version13 || revision <= max(before, 1) || m.states[revision]["/registry/1"].Value.String() != kubernetes.EncryptedPrefix {
 		return
 	}
 	m.counts["encrypted"]++
 	for _, c := range allChanges(m.quiet, Single("/registry/1"), 0) {
 		for _, kv := range []*KeyValue{c.Before, c.After} {
-			if kv != nil && kv.Value.String() != encryptedPrefix {
+			if kv != nil && kv.Value.String() != kubernetes.EncryptedPrefix {
 				m.failf("the compaction at revision %d has left %+v", revision, kv)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 const (
@@ -46,7 +47,7 @@ func kindOf(before, after int64, value Value) writeKind {
 		return ordinaryWrite
 	case added > tinyGrowth:
 		return smallUpdate
-	case isTerminating(value.Bytes()):
+	case kubernetes.IsTerminating(value.Bytes()):
 		return markingUpdate
 	}
 	return tinyUpdate

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 const (
@@ -35,8 +36,8 @@ var reserveShares = [...]int64{markingUpdate: 31, tinyUpdate: 3, smallUpdate: 2,
 // its resource, as in "/registry/pods/" and "/registry/example.com/widgets/".
 func GroupOf(key string) string {
 	end := segmentEnd(key, 1)
-	if end == len(kubernetesPrefix) && strings.HasPrefix(key, kubernetesPrefix) {
-		end = resourceEnd(key)
+	if kubernetes.IsObject(key) {
+		end = len(kubernetes.Resource(key))
 	}
 	if end > MaxQuotaPrefix {
 		return ""
@@ -82,8 +83,11 @@ func (s *State) reservePercent() uint64 {
 		return 0
 	case !l.defaultReserve:
 		return l.reservePercent
-	case slices.ContainsFunc(kubernetesKeys, func(key []byte) bool { _, found := s.newest(key); return found }):
-		return kubernetesReservePercent
+	}
+	for _, key := range kubernetes.MarkerKeys() {
+		if _, found := s.newest(bytesOf(key)); found {
+			return kubernetesReservePercent
+		}
 	}
 	return 0
 }

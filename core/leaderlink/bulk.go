@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
-	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/kubernetes"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -57,7 +57,7 @@ func (l *Link) doInGroup(ctx context.Context, leader node.Peer, o *mux.Operation
 	hash, size := maphash.String(groupSeed, group), int64(operationBytes+len(o.Target)+len(o.Fields)+len(o.Body))
 	defer l.loads.add(hash, -size)
 	before := l.loads.add(hash, size)
-	if before+size <= bulkFrom || group == fsm.NodeLeaseGroup {
+	if before+size <= bulkFrom || group == kubernetes.LeasePrefix {
 		return l.do(ctx, leader, o, mainLane)
 	}
 	began := time.Now()

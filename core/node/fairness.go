@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 // When proposals queue up, the group of keys that causes the queue pays for it. A group with few
@@ -73,7 +74,7 @@ func (f *fairness) isLight(name string, backlog float64) bool {
 		f.last = group
 	}
 	limit := min(1, expressShare*backlog)
-	if name == fsm.NodeLeaseGroup { // thousands of nodes renew theirs at once after an outage
+	if name == kubernetes.LeasePrefix { // thousands of nodes renew theirs at once after an outage
 		limit = minBacklog
 	}
 	a, b := f.cells(group)
@@ -99,7 +100,7 @@ func (b *batcher) claim(commands []*pb.Command, part float64) (c claim, express 
 	if !slices.ContainsFunc(commands, sheddable) { // leases, and the node's own commands
 		return claim{}, time.Since(b.fairness.mixed) < mixedFor && b.expressHasRoom()
 	}
-	express = b.fairness.isLight(name, b.backlog) && same && (name == fsm.NodeLeaseGroup || b.expressHasRoom())
+	express = b.fairness.isLight(name, b.backlog) && same && (name == kubernetes.LeasePrefix || b.expressHasRoom())
 	c = claim{maphash.String(groupSeed, name), part}
 	b.fairness.add(c)
 	return c, express
@@ -116,7 +117,7 @@ func (b *batcher) release(c claim) {
 // spares reports whether commands are accepted despite an overload. The caller holds mu.
 func (b *batcher) spares(commands []*pb.Command) bool {
 	name, same := groupOf(commands)
-	return same && b.fairness.isLight(name, b.backlog) && (name == fsm.NodeLeaseGroup || b.expressHasRoom())
+	return same && b.fairness.isLight(name, b.backlog) && (name == kubernetes.LeasePrefix || b.expressHasRoom())
 }
 
 // expressHasRoom is false if so many light groups write that they are the load together.

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/inorder"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 func p99(took []time.Duration) time.Duration {
@@ -39,7 +39,7 @@ func TestFloodPaysForItself(t *testing.T) {
 				const lasting, others = 10 * time.Second, 500
 				var light [2][]time.Duration
 				var writing sync.WaitGroup
-				for i, key := range []string{fsm.NodeLeaseGroup + "node", "/registry/pods/default/web"} {
+				for i, key := range []string{kubernetes.LeasePrefix + "node", "/registry/pods/default/web"} {
 					writing.Go(func() { light[i] = offer(t, b, key, others, lasting/others, 10) })
 				}
 				each := time.Duration(b.fraction(1, tt.size) * float64(tt.perEntry))
@@ -129,7 +129,7 @@ func TestFloodOfManyPrefixes(t *testing.T) {
 				}
 			})
 		}
-		if took := offer(t, b, fsm.NodeLeaseGroup+"node", 150, 20*time.Millisecond, 10); len(took) != 150 || p99(took) > maxBacklogWait/2 {
+		if took := offer(t, b, kubernetes.LeasePrefix+"node", 150, 20*time.Millisecond, 10); len(took) != 150 || p99(took) > maxBacklogWait/2 {
 			t.Errorf("%d of 150 leases were renewed, with a p99 of %v", len(took), p99(took))
 		}
 	})

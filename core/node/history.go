@@ -9,6 +9,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/kubernetes"
 )
 
 const (
@@ -20,11 +21,6 @@ const (
 	// so that not every write changes the cap.
 	capSteps = 64
 )
-
-// compactorKeys announce that Kubernetes will compact the history. Its API server first does so ten
-// minutes after it starts. It writes compact_rev_key every five minutes, and creates the namespace
-// at once in a new cluster.
-var compactorKeys = [][]byte{[]byte("compact_rev_key"), []byte("/registry/namespaces/kube-system")}
 
 // HistoryCapacity returns how many bytes of history fit beside a state of the given size in a node's
 // memory. Both must fit twice, with a fifth of the memory left for garbage and requests, because a
@@ -112,10 +108,11 @@ func (k *holdKeeper) propose(ctx context.Context, c *pb.Command) bool {
 	return err == nil
 }
 
-// announcesCompactor reports whether one of compactorKeys was written after a revision.
+// announcesCompactor reports whether Kubernetes has shown after a revision that it will compact the history. Its
+// API server first does so ten minutes after it starts.
 func announcesCompactor(state *fsm.State, after uint64) bool {
-	for _, key := range compactorKeys {
-		if kv, _, found := state.Get(key); found && kv.ModRevision > after {
+	for _, key := range kubernetes.MarkerKeys() {
+		if kv, _, found := state.Get([]byte(key)); found && kv.ModRevision > after {
 			return true
 		}
 	}
