@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -150,7 +149,7 @@ func (v *changeReverter) readOld(ctx context.Context, r Range) (all []api.Differ
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(found)) {
-		if d := found[key]; !d.Unknown && !sameValue(d.Before, d.After) {
+		if d := found[key]; !d.Unknown && !SameContents(d.Before, d.After) {
 			all = append(all, *d)
 		}
 	}
@@ -165,10 +164,6 @@ func valueAt(now *api.KeyValue, revision uint64) *api.KeyValue {
 	then := *now
 	then.Lease = ""
 	return &then
-}
-
-func sameValue(a, b *api.KeyValue) bool {
-	return a == b || a != nil && b != nil && bytes.Equal(a.Value, b.Value)
 }
 
 // checkLacksOnlyLeased returns an error unless the keys that are unknown at a revision are those with a
@@ -278,7 +273,7 @@ func (v *changeReverter) transact(ctx context.Context) error {
 		if d.Before == nil {
 			txn.Then(OpDelete(d.Key))
 		} else {
-			txn.Then(OpPut(d.Key, d.Before.Value))
+			txn.Then(OpPutVersion(d.Key, d.Before))
 		}
 	}
 	err := v.checkFits(ctx, txn)
@@ -343,7 +338,7 @@ func (v *changeReverter) commit(ctx context.Context, txn *Txn) (revision uint64,
 		if d.After == nil {
 			unchanged = IfAbsent()
 		}
-		done, err := v.client.Put(ctx, d.Key, d.Before.Value, unchanged)
+		done, err := v.client.PutAlone(ctx, OpPutVersion(d.Key, d.Before), unchanged)
 		return done.Revision, err
 	}
 	done, err := txn.Commit(ctx)

@@ -60,10 +60,7 @@ type pair struct {
 	now  record // empty if the key does not exist
 }
 
-func (p pair) differs() bool {
-	then := p.then.rec
-	return !p.then.known || then.empty() != p.now.empty() || !then.empty() && !then.fields().value.Equal(p.now.fields().value)
-}
+func (p pair) differs() bool { return !p.then.known || !p.then.rec.sameContents(p.now) }
 
 // unchanged reports whether the key is known to have had the version that it has now.
 func (p pair) unchanged() bool { return p.then.known && p.then.rec.equal(p.now) }

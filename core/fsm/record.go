@@ -9,6 +9,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm/snapshotpb"
 )
@@ -36,6 +37,25 @@ type fields struct {
 // fieldsOfPut returns the fields that a put sets. [State.put] fills in the revisions and the version.
 func fieldsOfPut(m *pb.Mutation, value Value) fields {
 	return fields{lease: m.GetLease(), value: value}
+}
+
+// asPut returns the put that gives a key the contents of this version again, and its value. A version's contents are
+// what a put sets, except for the lease.
+func (r record) asPut() (*pb.Mutation, Value) {
+	return command.Put(bytesOf(r.key()), nil), r.fields().value
+}
+
+// sameContents reports whether two versions, which may be empty, would be the same put.
+func (r record) sameContents(other record) bool {
+	if r.empty() || other.empty() {
+		return r.empty() == other.empty()
+	}
+	return r.fields().contents().equal(other.fields().contents())
+}
+
+func (f fields) contents() fields {
+	f.create, f.mod, f.version, f.lease = 0, 0, 0, 0
+	return f
 }
 
 // keyValue converts a live record for readers.

@@ -80,3 +80,17 @@ func TestKeyBlockEncodingMatchesSchema(t *testing.T) {
 		}
 	}
 }
+
+func TestPutOfAVersionKeepsItsContents(t *testing.T) {
+	version := filledKeyValue("k", 1)
+	m, value := version.record().asPut()
+	put := plainRecord(m.GetKey(), fieldsOfPut(m, value))
+	want := version
+	want.CreateRevision, want.ModRevision, want.Version, want.Lease = 0, 0, 0, 0
+	if got := put.keyValue(); !reflect.DeepEqual(got, want) || !put.sameContents(version.record()) {
+		t.Errorf("got %+v, want %+v, and the same contents", got, want)
+	}
+	if want.Value = ValueOf(nil); put.sameContents(want.record()) || put.sameContents(record{}) || !(record{}).sameContents(record{}) {
+		t.Error("only equal values, or no versions, have the same contents")
+	}
+}

@@ -24,7 +24,7 @@ func (s *State) revert(r *pb.Revert, result *Result) error {
 		if p.then.absent() {
 			w.add(command.Delete(bytesOf(p.key)), Value{})
 		} else {
-			w.add(command.Put(bytesOf(p.key), nil), p.then.rec.fields().value)
+			w.add(p.then.rec.asPut())
 		}
 	})
 	if err == nil {

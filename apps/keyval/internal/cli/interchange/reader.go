@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/charset"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/jsoncheck"
 )
 
@@ -147,8 +148,7 @@ func shortened(text string) string {
 
 // An Item is a key and its value, read from a file.
 type Item struct {
-	Key   string
-	Value []byte
+	api.KeyValue // without revisions and a lease
 	// Leased reports whether the key was attached to a lease or session at its source.
 	Leased bool
 }

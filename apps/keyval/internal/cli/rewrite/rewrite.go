@@ -1,7 +1,6 @@
 package rewrite
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,7 +29,7 @@ func (w Change) operation() api.Operation {
 	if w.Want == nil {
 		return client.OpDelete(w.Key)
 	}
-	return client.OpPut(w.Key, w.Want.Value)
+	return client.OpPutVersion(w.Key, w.Want)
 }
 
 // requestBytes returns how much conditions and operations add to a transaction.
@@ -81,7 +80,7 @@ func CommitRewrites(ctx context.Context, s *session.Session, batch []Change, als
 		if w.Now != nil {
 			unchanged = client.IfUnchanged(w.Now.ModRevision)
 		}
-		done, err := s.Put(ctx, w.Key, w.Want.Value, unchanged)
+		done, err := s.PutAlone(ctx, w.operation(), unchanged)
 		return done.Revision, err
 	}
 	txn := s.Txn().If(also...)
@@ -149,15 +148,10 @@ type KeySet map[string]*api.KeyValue
 
 // Share returns kv, with the memory of the set's value if that is equal.
 func (s KeySet) Share(kv api.KeyValue) *api.KeyValue {
-	if known := s[kv.Key]; SameValue(known, &kv) {
+	if known := s[kv.Key]; client.SameContents(known, &kv) {
 		kv.Value = known.Value
 	}
 	return &kv
-}
-
-// SameValue reports whether two versions of a key, which may be nil, have the same contents.
-func SameValue(a, b *api.KeyValue) bool {
-	return a == b || a != nil && b != nil && bytes.Equal(a.Value, b.Value)
 }
 
 // ModRevision returns the revision of the last change to kv, or 0 for nil.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/linediff"
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/rewrite"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
+	"github.com/forkbikash/keyval/client"
 )
 
 // report prints the result. Values may be secrets, so only the table of a dry run has any.
@@ -91,7 +91,7 @@ func (p *prefixImporter) list(added, changed, deleted []string) error {
 		switch {
 		case w.Now == nil:
 			label = "added"
-		case rewrite.SameValue(w.Now, w.Want):
+		case client.SameContents(w.Now, w.Want):
 			value = "(loses its lease)"
 		case max(len(w.Now.Value), len(w.Want.Value)) > cmdline.MaxShown:
 			value = "(see below)"
