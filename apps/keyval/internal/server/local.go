@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/tick"
@@ -110,8 +111,7 @@ func (s *server) serveLocal(web *http.Server) net.Listener {
 			s.serveProgram(w, r)
 		}
 	})
-	closed := make(chan struct{})
-	return &localListener{s.cfg.Local.conns, closed, sync.OnceFunc(func() { close(closed) })}
+	return connqueue.From(s.cfg.Local.conns, loopback)
 }
 
 // serveProgram serves a request of the program that embeds the node.
@@ -153,25 +153,3 @@ type localConn struct{ net.Conn }
 
 func (localConn) LocalAddr() net.Addr  { return loopback }
 func (localConn) RemoteAddr() net.Addr { return loopback }
-
-type localListener struct {
-	conns  <-chan net.Conn
-	closed <-chan struct{}
-	close  func()
-}
-
-func (l *localListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *localListener) Close() error {
-	l.close()
-	return nil
-}
-
-func (*localListener) Addr() net.Addr { return loopback }

@@ -77,7 +77,7 @@ func (r *router) serve(web *http.Server, conn *tls.Conn, h http.Handler) {
 		if s := r.serverFor(c); s != nil {
 			c.setState(http.StateActive) // a new connection cannot become idle directly
 			c.setState(http.StateIdle)
-			s.tlsConns.add(c)
+			s.tlsConns.Add(c)
 			<-c.closed
 			return
 		}

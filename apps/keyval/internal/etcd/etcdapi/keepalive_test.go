@@ -24,7 +24,7 @@ func drain(s *Server) {
 // pipeTo returns a connection to the gRPC transport of s.
 func pipeTo(s *Server) net.Conn {
 	client, server := net.Pipe()
-	s.conns.add(&replayConn{Conn: server, read: server, free: func() {}, opener: new(http.Request)})
+	s.conns.Add(&replayConn{Conn: server, read: server, free: func() {}, opener: new(http.Request)})
 	return client
 }
 

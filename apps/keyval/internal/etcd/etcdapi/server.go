@@ -26,6 +26,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
@@ -104,11 +105,11 @@ type Server struct {
 	sockets *sockets
 	changes watchChanges
 
-	grpc     *grpc.Server // serves conns
-	conns    *listener    // hijacked connections
-	tls      *grpc.Server // serves tlsConns
-	tlsConns *listener    // connections from RouteHTTP2
-	http2    *grpc.Server // serves calls on connections that net/http owns
+	grpc     *grpc.Server        // serves conns
+	conns    *connqueue.Listener // hijacked connections
+	tls      *grpc.Server        // serves tlsConns
+	tlsConns *connqueue.Listener // connections from RouteHTTP2
+	http2    *grpc.Server        // serves calls on connections that net/http owns
 
 	anonymous *Caller // shared by all calls without authentication and limits
 	tokens    tokenCache
@@ -179,7 +180,7 @@ func New(c Config) *Server {
 	s.methods = s.register()
 	s.meters = s.newMeters()
 	s.json, s.origin = jsonCalls(s.services()), http.NewCrossOriginProtection()
-	s.conns, s.tlsConns, s.sockets = newListener(), newListener(), newSockets()
+	s.conns, s.tlsConns, s.sockets = connqueue.New(&net.TCPAddr{}), connqueue.New(&net.TCPAddr{}), newSockets()
 	s.service.Register(service.Calls{Call: s.Call, Command: s.Command})
 	go func() { _ = s.grpc.Serve(s.conns) }() // until it is stopped
 	go func() { _ = s.tls.Serve(s.tlsConns) }()
@@ -345,7 +346,7 @@ func (s *Server) hijackConn(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	s.conns.add(&replayConn{Conn: conn, read: io.MultiReader(strings.NewReader(preface), unread(read.Reader), conn), free: free, opener: r})
+	s.conns.Add(&replayConn{Conn: conn, read: io.MultiReader(strings.NewReader(preface), unread(read.Reader), conn), free: free, opener: r})
 }
 
 // unread returns the bytes that were read ahead from a connection.
@@ -368,46 +369,6 @@ func (c *replayConn) Close() error {
 	defer c.free()
 	return c.Conn.Close()
 }
-
-// listener hands the gRPC server the connections that the HTTP port has accepted.
-type listener struct {
-	conns chan net.Conn
-	ctx   context.Context
-	close context.CancelFunc
-}
-
-func newListener() *listener {
-	l := &listener{conns: make(chan net.Conn)}
-	l.ctx, l.close = context.WithCancel(context.Background())
-	return l
-}
-
-func (l *listener) add(c net.Conn) {
-	select {
-	case l.conns <- c:
-	case <-l.ctx.Done():
-		_ = c.Close()
-	}
-}
-
-// Accept implements net.Listener.
-func (l *listener) Accept() (net.Conn, error) {
-	select {
-	case c := <-l.conns:
-		return c, nil
-	case <-l.ctx.Done():
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (l *listener) Close() error {
-	l.close()
-	return nil
-}
-
-// Addr implements net.Listener.
-func (l *listener) Addr() net.Addr { return &net.TCPAddr{} }
 
 // fromHTTP is the transport credentials for connections whose TLS handshake, if any, the HTTP
 // port has already done.

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/lazyregexp"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/client/api"
@@ -125,7 +126,7 @@ type modeListener struct {
 
 	// When both are accepted, the first byte tells them apart. So that Accept never waits for that
 	// byte, such connections are delivered through sorted.
-	sorted  *connQueue
+	sorted  *connqueue.Listener
 	waiting chan struct{}
 
 	mu    sync.Mutex
@@ -136,7 +137,7 @@ type modeListener struct {
 
 func newModeListener(inner net.Listener, node string, current func() port) *modeListener {
 	l := &modeListener{Listener: inner, port: current, node: node, waiting: make(chan struct{}, maxPendingConns), plain: make(map[net.Conn]struct{})}
-	l.sorted = newConnQueue(inner.Addr())
+	l.sorted = connqueue.New(inner.Addr())
 	return l
 }
 
@@ -166,7 +167,7 @@ func (l *modeListener) Accept() (net.Conn, error) {
 // sort waits for the first byte of c, and queues it as a TLS or a plaintext connection.
 func (l *modeListener) sort(c net.Conn, conf *tls.Config) {
 	defer func() { <-l.waiting }()
-	stop := context.AfterFunc(l.sorted.ctx, func() { _ = c.Close() })
+	stop := context.AfterFunc(l.sorted.Context(), func() { _ = c.Close() })
 	defer stop()
 	first := make([]byte, 1)
 	_ = c.SetReadDeadline(time.Now().Add(firstByteTimeout))
@@ -181,7 +182,7 @@ func (l *modeListener) sort(c net.Conn, conf *tls.Config) {
 	} else {
 		c = l.inPlain(c, first)
 	}
-	l.sorted.add(c)
+	l.sorted.Add(c)
 }
 
 // inPlain wraps c for a plaintext server, and tracks it until it is closed.
@@ -258,48 +259,6 @@ func (c *prefixConn) Read(p []byte) (int, error) {
 	c.first = c.first[n:]
 	return n, nil
 }
-
-// connQueue is a listener for connections that another listener has accepted.
-type connQueue struct {
-	all  chan net.Conn
-	addr net.Addr
-	ctx  context.Context
-	stop context.CancelFunc
-}
-
-func newConnQueue(addr net.Addr) *connQueue {
-	q := &connQueue{all: make(chan net.Conn), addr: addr}
-	q.ctx, q.stop = context.WithCancel(context.Background())
-	return q
-}
-
-// add waits until c is accepted, or closes it if q is closed first.
-func (q *connQueue) add(c net.Conn) {
-	select {
-	case q.all <- c:
-	case <-q.ctx.Done():
-		_ = c.Close()
-	}
-}
-
-// Accept implements net.Listener.
-func (q *connQueue) Accept() (net.Conn, error) {
-	select {
-	case c := <-q.all:
-		return c, nil
-	case <-q.ctx.Done():
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (q *connQueue) Close() error {
-	q.stop()
-	return nil
-}
-
-// Addr implements net.Listener.
-func (q *connQueue) Addr() net.Addr { return q.addr }
 
 // sniffConn detects plain HTTP from the first bytes of a connection, and tells the client what to do.
 type sniffConn struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/rafttransport"
 )
@@ -25,7 +26,7 @@ import (
 type peerPort struct {
 	s         *Security
 	transport atomic.Pointer[rafttransport.Tunneler] // the one that was opened last; nil if it has no tunnels
-	accepted  *connQueue
+	accepted  *connqueue.Listener
 }
 
 // A tunnel is a connection that a node has opened through Raft's port.
@@ -96,7 +97,7 @@ func (p *peerPort) open(ctx context.Context, raftAddr string) (conn net.Conn, ht
 // ServeTunnel passes a tunnel to the HTTP server. There may never be one, so it does not wait: the
 // transport could not be closed meanwhile. [Security.Close] closes the tunnels that are left.
 func (p *peerPort) ServeTunnel(c net.Conn, node string, leaf *x509.Certificate) {
-	go p.accepted.add(&tunnel{c, node, leaf})
+	go p.accepted.Add(&tunnel{c, node, leaf})
 }
 
 // Node applies the same checks to a peer's certificate as the HTTP port does, since a tunnel can

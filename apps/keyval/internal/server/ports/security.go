@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/audit"
@@ -98,7 +99,7 @@ func Open(cfg Config) (_ *Security, err error) {
 	m := &member{cfg: cfg, log: cfg.Logger, names: resolve.Dialer{Logger: cfg.Logger}}
 	ca := &clusterCA{member: m, opened: make(chan struct{})}
 	s := &Security{member: m, base: plaintext{}, ca: ca, steps: &steps{clusterCA: ca}}
-	s.peerPort = &peerPort{s: s, accepted: newConnQueue(&net.TCPAddr{})}
+	s.peerPort = &peerPort{s: s, accepted: connqueue.New(&net.TCPAddr{})}
 	cfg.Peers.HTTP, cfg.Peers.PeerPort = membership.NewHTTP(s.dialWithin(0)), s.peerPort
 	cfg.Peers.HTTP.Transport = checkedCalls{cfg.Peers.HTTP.Transport}
 	if cfg.Secured {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
@@ -98,7 +99,7 @@ func (n *loneNode) start(founding bool) {
 	n.must(err)
 	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir, Store: n.store}
 	n.must(n.Load(id, nil))
-	n.ConfigureServer(new(http.Server), new(connQueue), nil)
+	n.ConfigureServer(new(http.Server), connqueue.New(nil), nil)
 	n.must(n.EnsureCertificate(ctx, id))
 
 	var opened rafttransport.Config
