@@ -46,8 +46,8 @@ type Node struct {
 
 // Start starts a node, which runs until it is closed. ctx limits only the start. After an error, nothing runs.
 //
-// A node that is alone serves when Start returns. One that needs others has only opened its ports and its
-// data by then, so that the others can start next. Its client's calls wait for the cluster, as does [Node.Ready].
+// Start returns every error that it can find without another node. A node that is alone then serves. One that
+// needs others does not wait for them, so they can start next. Its client's calls wait, as does [Node.Ready].
 func Start(ctx context.Context, c Config) (*Node, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, describe(err)
@@ -68,7 +68,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		release()
 		return nil, describe(err)
 	}
-	started := n.local.Opened
+	started := n.local.Started
 	if alone {
 		started = n.local.Served
 	}

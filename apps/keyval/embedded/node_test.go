@@ -130,6 +130,46 @@ func TestMistakesAreRefused(t *testing.T) {
 	}
 }
 
+func TestStartFindsErrorsWithoutTheOtherNodes(t *testing.T) {
+	t.Parallel()
+	others := []string{reserve(t), reserve(t)}
+	refuses := func(c Config, text string) {
+		t.Helper()
+		n, err := Start(t.Context(), local(t, c))
+		if err == nil {
+			_ = n.Close()
+		}
+		if err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("got %v, want an error with %q", err, text)
+		}
+	}
+	refuses(Config{Dir: t.TempDir(), Secure: true, Join: others, Expect: 3}, "need a shared secret")
+	refuses(Config{InMemory: true, Secure: true, Join: others}, "needs a token")
+
+	first := start(t, Config{InMemory: true})
+	member := Config{Dir: t.TempDir(), Join: []string{first.Addr()}}
+	second := start(t, member)
+	must(t, second.Ready(t.Context()))
+	must(t, second.Close())
+	member.Secure = true
+	refuses(member, "cannot be secured one by one")
+}
+
+func TestStartDoesNotWaitForTheOtherNodes(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	made, err := start(t, Config{Dir: dir, Secure: true}).Client().AddToken(t.Context(), api.NewToken{Kind: api.TokenJoin})
+	must(t, err)
+	root, err := os.ReadFile(filepath.Join(dir, "security", "root.token"))
+	must(t, err)
+	fingerprint, _, _ := strings.Cut(string(root), ".")
+	others := []string{reserve(t), reserve(t)}
+	for _, c := range []Config{{}, {Expect: 3}, {JoinToken: fingerprint + "." + made.Secret}} {
+		c.Dir, c.Join = t.TempDir(), others
+		must(t, start(t, c).Close())
+	}
+}
+
 func TestFailedStartLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	busy := t.TempDir()

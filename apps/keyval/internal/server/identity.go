@@ -55,12 +55,16 @@ type host struct {
 func (h host) JoinAddrs() []string      { return h.s.cfg.joinAddrs() }
 func (h host) Record() node.JoinRequest { return h.s.nodeConfig().Record() }
 func (h host) Wait(reason string)       { h.s.gate.wait(reason) }
-func (h host) Form(n *bootstrap.Node)   { h.s.gate.form(n) }
 func (h host) CheckFiles() error        { return h.s.monitors.Files.CheckFiles() }
 func (h host) CloseStore()              { _ = h.s.closeStore() } // it has nothing left to save
 func (h host) Fail(err error)           { h.s.fail(err) }
 func (h host) ListenForPeers() error    { return h.s.listenForPeers() }
 func (h host) IsSecured() bool          { return h.s.cfg.isSecured() }
+
+func (h host) Form(n *bootstrap.Node) {
+	h.s.gate.form(n)
+	h.s.cfg.Local.started()
+}
 
 func (h host) Probe(id string) {
 	h.s.caller.begin(id, func() { _ = reachRaft(h.s.node, id) }) // only the call matters

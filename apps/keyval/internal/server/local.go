@@ -18,19 +18,19 @@ import (
 // A Local connects a node to the program that embeds it. Its connections are in memory, and need neither TLS
 // nor a password, since that program can read the data directory. It outlasts the node's own restarts.
 type Local struct {
-	// Opened is closed once the node has its ports and its data, Served once it serves, and Stopped when
-	// [Serve] returns.
-	Opened, Served, Stopped chan struct{}
+	// Started is closed once the node has done all of its start that needs no other node, Served once it
+	// serves, and Stopped when [Serve] returns.
+	Started, Served, Stopped chan struct{}
 
-	user        string
-	conns       chan net.Conn
-	current     atomic.Pointer[server]
-	open, serve sync.Once
+	user         string
+	conns        chan net.Conn
+	current      atomic.Pointer[server]
+	start, serve sync.Once
 }
 
 // NewLocal returns a Local whose requests are those of the named user.
 func NewLocal(user string) *Local {
-	return &Local{Opened: make(chan struct{}), Served: make(chan struct{}), Stopped: make(chan struct{}), user: user, conns: make(chan net.Conn)}
+	return &Local{Started: make(chan struct{}), Served: make(chan struct{}), Stopped: make(chan struct{}), user: user, conns: make(chan net.Conn)}
 }
 
 // stoppedError is a [net.ErrClosed], at which the client gives up.
@@ -52,7 +52,7 @@ func (l *Local) Dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// Unready returns why GET /readyz fails, or "" if the node is ready. Call it after Opened.
+// Unready returns why GET /readyz fails, or "" if the node is ready. Call it after Started.
 func (l *Local) Unready() string {
 	s := l.current.Load()
 	if why := s.whyForming(); why != "" {
@@ -78,7 +78,13 @@ func (s *server) whyForming() string {
 func (l *Local) opened(s *server) {
 	if l != nil {
 		l.current.Store(s)
-		l.open.Do(func() { close(l.Opened) })
+	}
+}
+
+// started must be called before each step of the start that may wait for other nodes without limit.
+func (l *Local) started() {
+	if l != nil {
+		l.start.Do(func() { close(l.Started) })
 	}
 }
 

@@ -124,6 +124,7 @@ func (s *server) openSecurity(context.Context) (err error) {
 	c := s.cfg
 	s.peers = membership.New(s.log)
 	s.peers.Heartbeat, s.peers.Locate, s.peers.AfterTry = c.Raft.HeartbeatTimeout, s.locate, s.joinFailed
+	s.peers.OnRetry = c.Local.started
 	s.peers.Self = append([]string{c.HTTPAddr, c.peerHTTPAddr()}, c.AlsoHTTP...)
 	if s.listener != nil { // a check does not listen
 		s.peers.Self = append(s.peers.Self, s.listener.Addr().String())

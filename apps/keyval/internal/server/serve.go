@@ -52,6 +52,7 @@ func Serve(ctx context.Context, cfg Config, p backend.Table, stdout, stderr io.W
 	for {
 		err := serveOnce(ctx, cfg, p, out, logs)
 		if former := identity.ToRejoin(err); former != nil {
+			cfg.Local.started()
 			log := cfg.Logger(logs)
 			var refused error
 			if cfg, refused = rejoinFormer(ctx, cfg, p, log, former); ctx.Err() != nil {
@@ -364,7 +365,11 @@ func listenAdvice(err error) string {
 // serveHTTP serves through the gate, so that the node can report its status while it starts.
 func (s *server) serveHTTP(context.Context) error {
 	s.gate = newGate(s.id.NodeID, s.cfg.Systemd, s.security.AcceptsGreeting)
-	if err := s.security.Load(s.id.ForPorts(), s.gate.wait); err != nil {
+	awaitsCertificate := func(reason string) {
+		s.gate.wait(reason)
+		s.cfg.Local.started()
+	}
+	if err := s.security.Load(s.id.ForPorts(), awaitsCertificate); err != nil {
 		return err
 	}
 	h := ui.Handler(s.gate) // the page shows what a starting node is waiting for
@@ -424,7 +429,11 @@ func (s *server) openNode(context.Context) error {
 	if err := s.security.UseNode(n, s.audit.trail); err != nil {
 		return err
 	}
-	return s.markMember()
+	if err := s.markMember(); err != nil {
+		return err
+	}
+	s.cfg.Local.started()
+	return nil
 }
 
 // startTasks starts the background tasks: membership, state comparison, usage and encryption steps.

@@ -39,6 +39,9 @@ type Client struct {
 	// [RaftScheme], and Locate is not needed. It may be nil.
 	PeerPort leaderlink.PeerPort
 
+	// OnRetry is called when [Client.Retry] begins. It may be nil.
+	OnRetry func()
+
 	// BeforeTry is called before each round of [Client.Retry], which returns its error. It may be
 	// nil.
 	BeforeTry func(ctx context.Context) error

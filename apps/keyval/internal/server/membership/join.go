@@ -155,6 +155,9 @@ const maxDrops = 3
 // It returns when a call succeeds or is refused, no address is a keyval node, the cluster is gone,
 // or ctx is done.
 func (c *Client) Retry(ctx context.Context, addrs []string, try func(addr string) error) error {
+	if c.OnRetry != nil {
+		c.OnRetry()
+	}
 	drops := make(map[string]int)
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		if c.BeforeTry != nil {
