@@ -11,6 +11,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
+	"github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -131,13 +133,59 @@ func (s *server) serveProgram(w http.ResponseWriter, r *http.Request) {
 		reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, why))
 		return
 	}
-	rules, name := s.node.Access(), s.cfg.Local.user
-	if _, known := rules.User(name); rules.Enforced() && !known {
-		detail := fmt.Sprintf("the embedded node's client acts as the user %q, who does not exist: create that user with keyval user add, or change Config.User", name)
-		reply.Problem(w, reply.NewProblem(http.StatusUnauthorized, "unauthorized", detail))
+	if p := s.checkLocalUser(r.Context(), h); p != nil {
+		reply.Problem(w, p)
 		return
 	}
 	h.ServeHTTP(w, r)
+}
+
+// checkLocalUser refuses a request until the node can judge the program's user, and then if that does not
+// exist. The client retries a request that is refused with 503.
+func (s *server) checkLocalUser(ctx context.Context, h *httpapi.Handler) *api.Problem {
+	name := s.cfg.Local.user
+	exists := func() bool {
+		rules := s.node.Access()
+		_, known := rules.User(name)
+		return known || !rules.Enforced()
+	}
+	behind := func() *api.Problem {
+		return reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, fmt.Sprintf("this node has to catch up with a leader before it can check the user %q", name))
+	}
+	switch {
+	case name != authority.RootUser && s.isCatchingUp(): // its permissions may be in the rest of the log
+		return behind()
+	case exists(), s.node.LoadAccess(ctx) == nil && exists():
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, userSyncTimeout)
+	defer cancel()
+	if !h.Service().SyncRules(ctx) {
+		return behind()
+	}
+	if exists() {
+		return nil
+	}
+	detail := fmt.Sprintf("the embedded node's client acts as the user %q, who does not exist: create that user with keyval user add, or change Config.User", name)
+	return reply.NewProblem(http.StatusUnauthorized, "unauthorized", detail)
+}
+
+// userSyncTimeout is how long one request waits for a user that may just have been created.
+const userSyncTimeout = 2 * time.Second
+
+// isCatchingUp reports whether the node has yet to catch up after its start, and can expect to. Without a
+// quorum it cannot, and still has to report its status.
+func (s *server) isCatchingUp() bool {
+	if s.node.CaughtUp() {
+		return false
+	}
+	select {
+	case <-s.served:
+		_, led := s.node.Leader()
+		return led
+	default:
+		return true
+	}
 }
 
 // watchForming notes when a new cluster has all expected nodes. If one stays away, it lets the program's
