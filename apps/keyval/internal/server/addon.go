@@ -3,9 +3,12 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"net/http"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/counts"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/logqueue"
@@ -17,8 +20,8 @@ import (
 )
 
 // An Addon is the part of a node that needs large libraries: etcd's API and data, metrics, profiles and
-// traces. Package addons has the program's, and an embedded node has none. The node calls the methods in this
-// order.
+// traces. Package addons has the program's, and package metered one with only the metrics. The node calls the
+// methods in this order.
 type Addon interface {
 	// OpenEtcd reads the files of an etcd member.
 	OpenEtcd(ctx context.Context, database string, logs []string) (*etcddata.Dir, error)
@@ -53,9 +56,18 @@ type Parts struct {
 const StartingText = "the node is starting"
 
 func (s *server) openAddon() {
-	if s.addon = new(noAddon); s.cfg.Addon != nil {
+	if s.addon = new(NoAddon); s.cfg.Addon != nil {
 		s.addon = s.cfg.Addon(s.cfg, s.log, s.onClose)
 	}
+}
+
+// ListenForMetrics listens on [Config.MetricsAddrs], of which there must be one.
+func (c Config) ListenForMetrics(ctx context.Context) (net.Listener, error) {
+	l, err := ports.Listen(ctx, c.MetricsAddrs()...)
+	if failed, ok := errors.AsType[*ports.ListenError](err); ok {
+		return nil, fmt.Errorf("-metrics-addr=%s: %w: choose another address", failed.Addr, address.PlainError(err))
+	}
+	return l, nil
 }
 
 func (s *server) parts() Parts {
@@ -65,14 +77,16 @@ func (s *server) parts() Parts {
 	}
 }
 
-// noAddon stands in for an addon. Of the metrics, it serves only the one from which doctor finds a slow disk.
-type noAddon struct{ appends counts.Appends }
+// NoAddon stands in for an addon. Of the metrics, it serves only the one from which doctor finds a slow disk.
+type NoAddon struct{ appends counts.Appends }
 
-func (*noAddon) OpenEtcd(context.Context, string, []string) (*etcddata.Dir, error) {
+// OpenEtcd implements [Addon].
+func (*NoAddon) OpenEtcd(context.Context, string, []string) (*etcddata.Dir, error) {
 	return nil, errors.New("only the keyval program reads it")
 }
 
-func (a *noAddon) LogCalls(string) func(stall.Call, time.Duration, error) {
+// LogCalls implements [Addon].
+func (a *NoAddon) LogCalls(string) func(stall.Call, time.Duration, error) {
 	return func(c stall.Call, took time.Duration, _ error) {
 		if c == stall.Append {
 			a.appends.Add(took)
@@ -80,12 +94,20 @@ func (a *noAddon) LogCalls(string) func(stall.Call, time.Duration, error) {
 	}
 }
 
-func (a *noAddon) ConfigureAPI(_ context.Context, _ Parts, o *httpapi.Options) error {
+// ConfigureAPI implements [Addon].
+func (a *NoAddon) ConfigureAPI(_ context.Context, _ Parts, o *httpapi.Options) error {
 	o.Metrics = &a.appends
 	return nil
 }
 
-func (*noAddon) ConfigureServer(*http.Server, *ports.Security) {}
-func (*noAddon) ConfigureNode(*node.Config)                    {}
-func (*noAddon) Handler(h *httpapi.Handler) http.Handler       { return h }
-func (*noAddon) Drain(context.Context)                         {}
+// ConfigureServer implements [Addon].
+func (*NoAddon) ConfigureServer(*http.Server, *ports.Security) {}
+
+// ConfigureNode implements [Addon].
+func (*NoAddon) ConfigureNode(*node.Config) {}
+
+// Handler implements [Addon].
+func (*NoAddon) Handler(h *httpapi.Handler) http.Handler { return h }
+
+// Drain implements [Addon].
+func (*NoAddon) Drain(context.Context) {}

@@ -102,7 +102,7 @@ func TestAuditLogInNewDataDirectory(t *testing.T) {
 		{"audit.log", "thesis.txt", true},
 	} {
 		dir := filepath.Join(t.TempDir(), "node0")
-		s := &server{cfg: Config{ID: "node0", Dir: dir, AuditLog: filepath.Join(dir, tt.log)}, plugs: plugs.Builtin(), addon: new(noAddon), log: slog.New(slog.DiscardHandler)}
+		s := &server{cfg: Config{ID: "node0", Dir: dir, AuditLog: filepath.Join(dir, tt.log)}, plugs: plugs.Builtin(), addon: new(NoAddon), log: slog.New(slog.DiscardHandler)}
 		if err := errors.Join(s.openAudit(t.Context()), os.WriteFile(filepath.Join(dir, tt.beside), nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}

@@ -481,7 +481,14 @@ func (c Config) joinAddrs() []string {
 
 // preflight checks that the backends accept their arguments, which only they can tell, before the
 // node creates anything or contacts a peer. Each backend is opened in a way that leaves no trace.
-func (s *server) preflight(context.Context) error {
+func (s *server) preflight(ctx context.Context) error {
+	if s.cfg.MetricsAddr != "" { // it is served only once the node has joined
+		l, err := s.cfg.ListenForMetrics(ctx)
+		if err != nil {
+			return err
+		}
+		defer l.Close() //nolint:errcheck // it has accepted nothing
+	}
 	if name := s.cfg.LogStore.Name; runtime.GOOS == "windows" && name == "wal" && s.plugs.IsBuiltin(name) {
 		// Get the store's refusal before the marker names it, which would fail a start with bolt too.
 		_, err := s.plugs.LogStores[name](s.cfg.Dir, logstore.Options{})

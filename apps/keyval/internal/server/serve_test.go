@@ -83,7 +83,7 @@ func TestDefaultLogStore(t *testing.T) {
 			t.Fatal(err)
 		}
 		cfg.Dir = step.dir
-		s := &server{cfg: cfg, plugs: step.table, log: slog.New(slog.DiscardHandler), addon: new(noAddon)}
+		s := &server{cfg: cfg, plugs: step.table, log: slog.New(slog.DiscardHandler), addon: new(NoAddon)}
 		if err := errors.Join(s.openStorage(t.Context()), s.close()); err != nil {
 			t.Fatalf("%s: %v", step.name, err)
 		}

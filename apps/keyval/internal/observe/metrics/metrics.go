@@ -21,6 +21,7 @@ import (
 // Metrics holds the metrics of one node.
 type Metrics struct {
 	registry *prometheus.Registry
+	source   Source // set by Handler
 
 	stages   stages
 	commands prometheus.Counter
@@ -41,10 +42,9 @@ func stagesOf(all *prometheus.HistogramVec) stages {
 	}
 }
 
-// New returns metrics that so far cover only the process.
+// New returns the metrics of a node that is not open yet.
 func New() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
-	m.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	commits := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "keyval_commit_seconds", Buckets: counts.Buckets[:],
 		Help: "Latency of log entries proposed on this node, by stage: gathered until handed to Raft, replicated until a quorum had it on disk, applied until it was in the state; total is all three. Replicated consists of followers, until enough of them had it, and disk, the extra time for this node's own disk.",
@@ -96,10 +96,13 @@ const (
 	maxScrapes    = 4 // at a time
 )
 
-// Handler registers the gauges of s, and returns the handler that serves all metrics.
+// Handler registers the gauges of s, and returns the handler that serves all metrics, with those of the process.
 func (m *Metrics) Handler(s Source) http.Handler {
+	m.source = s
 	m.registry.MustRegister(newGauges(s))
-	m.registry.MustRegister(s.Others...)
+	others := prometheus.NewRegistry()
+	others.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	others.MustRegister(s.Others...)
 	scrapes := make(chan struct{}, maxScrapes)
 	return http.TimeoutHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -113,11 +116,19 @@ func (m *Metrics) Handler(s Source) http.Handler {
 		if s.Prefixes != nil {
 			own.MustRegister(prefixes{s.Prefixes, func(prefix string) bool { return s.PublicPrefixes || visible(prefix) }})
 		}
-		promhttp.HandlerFor(prometheus.Gatherers{m.registry, own}, promhttp.HandlerOpts{EnableOpenMetrics: true}).ServeHTTP(w, r)
+		promhttp.HandlerFor(prometheus.Gatherers{m.registry, others, own}, promhttp.HandlerOpts{EnableOpenMetrics: true}).ServeHTTP(w, r)
 	}), scrapeTimeout, "the scrape timed out\n")
 }
 
-// Descriptions returns the descriptions of all metrics that a node can serve, for the manual.
+// Collect sends the node's own metrics, as an anonymous scraper would get them. Call it after [Metrics.Handler].
+func (m *Metrics) Collect(to chan<- prometheus.Metric) {
+	m.registry.Collect(to)
+	if s := &m.source; s.Prefixes != nil {
+		prefixes{s.Prefixes, func(string) bool { return s.PublicPrefixes }}.Collect(to)
+	}
+}
+
+// Descriptions returns the descriptions of all that [Metrics.Collect] can send.
 func Descriptions() []*prometheus.Desc {
 	all := []*prometheus.Desc{prefixBytes, prefixKeys, prefixWrites, prefixGrowth, prefixesAtMax}
 	all = append(all, newGauges(Source{}).descs...)

@@ -16,9 +16,9 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcddata"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdmetrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdsource"
-	"github.com/forkbikash/keyval/apps/keyval/internal/observe/metrics"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/metered"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
@@ -26,19 +26,17 @@ import (
 )
 
 type addon struct {
-	server.Parts // set by ConfigureAPI
+	*metered.Addon
 
 	cfg     server.Config
 	log     *slog.Logger
 	onClose func(func() error)
 
-	metrics     *metrics.Metrics
 	etcdMetrics *etcdmetrics.Metrics // nil for none
 	traces      *tracing.Tracer      // nil for none
 
-	options httpapi.Options                 // as the HTTP API has them
-	api     atomic.Pointer[httpapi.Handler] // nil until Handler
-	etcd    atomic.Pointer[etcdapi.Server]  // likewise
+	options httpapi.Options                // as the HTTP API has them
+	etcd    atomic.Pointer[etcdapi.Server] // nil until Handler
 }
 
 // Serve is [server.Serve] with the addon.
@@ -49,7 +47,7 @@ func Serve(ctx context.Context, c server.Config, backends backend.Table, stdout,
 
 // New implements [server.Config.Addon].
 func New(c server.Config, log *slog.Logger, onClose func(func() error)) server.Addon {
-	a := &addon{cfg: c, log: log, onClose: onClose, metrics: metrics.New()}
+	a := &addon{Addon: metered.New(c, log, onClose), cfg: c, log: log, onClose: onClose}
 	if c.EtcdMetrics {
 		a.etcdMetrics = etcdmetrics.New(c.ExtensiveMetrics)
 	}
@@ -65,7 +63,7 @@ func (*addon) OpenEtcd(ctx context.Context, database string, logs []string) (*et
 }
 
 func (a *addon) LogCalls(store string) func(stall.Call, time.Duration, error) {
-	count := a.metrics.LogCalls(store)
+	count := a.Addon.LogCalls(store)
 	return func(c stall.Call, took time.Duration, err error) {
 		if count(c, took, err); c == stall.Append {
 			a.etcdMetrics.Synced(took)
@@ -87,10 +85,10 @@ func (a *addon) ConfigureServer(web *http.Server, security *ports.Security) {
 }
 
 func (a *addon) ConfigureNode(c *node.Config) {
+	a.Addon.ConfigureNode(c)
 	count := c.OnCommit
 	c.OnCommit = func(commit node.Commit) {
 		count(commit)
-		a.metrics.Commit(commit)
 		a.etcdMetrics.Commit(commit)
 	}
 	c.OnRoundTrip = a.etcdMetrics.RoundTrip
@@ -113,12 +111,7 @@ func (a *addon) openTraces(c *node.Config) {
 }
 
 func (a *addon) ConfigureAPI(ctx context.Context, p server.Parts, o *httpapi.Options) error {
-	a.Parts = p
-	count, record := o.Observe, o.OnLostWrite
-	o.Observe = func(route string, status int, took time.Duration) {
-		count(route, status, took)
-		a.metrics.Request(route, status, took)
-	}
+	record := o.OnLostWrite
 	o.OnLostWrite = func(code string, refused bool) {
 		record(code, refused)
 		a.etcdMetrics.LostWrite(code)
@@ -126,9 +119,14 @@ func (a *addon) ConfigureAPI(ctx context.Context, p server.Parts, o *httpapi.Opt
 	if a.traces != nil {
 		o.Trace = a.traces.Requests()
 	}
-	o.Metrics = a.metrics.Handler(a.metricsSource(o))
+	if a.etcdMetrics != nil {
+		a.Others = a.etcdMetrics.Collectors(p.Node, etcdapi.MemberID)
+	}
+	a.Port.Handle("/debug/pprof/", profiles(a.cfg))
+	a.addHealth(a.Port)
+	err := a.Addon.ConfigureAPI(ctx, p, o)
 	a.options = *o
-	return a.serveMetrics(ctx, o.Metrics)
+	return err
 }
 
 func (a *addon) Handler(h *httpapi.Handler) http.Handler {
@@ -141,14 +139,13 @@ func (a *addon) Handler(h *httpapi.Handler) http.Handler {
 		c.Meter = a.etcdMetrics
 	}
 	etcd := etcdapi.New(c)
-	a.api.Store(h)
 	a.etcd.Store(etcd)
-	return etcd.Handler(h)
+	return etcd.Handler(a.Addon.Handler(h))
 }
 
 func (a *addon) observeEtcdCall(method string, status int, took time.Duration) {
 	if etcdapi.IsLongLived(method) {
-		a.metrics.LongLivedRequest(method, status)
+		a.Metrics.LongLivedRequest(method, status)
 		return
 	}
 	a.options.Observe(method, status, took)

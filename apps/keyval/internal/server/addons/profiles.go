@@ -17,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/metered"
 	"github.com/forkbikash/keyval/core/tick"
 )
 
@@ -77,7 +78,7 @@ func timedProfile(byDefault time.Duration, start func(io.Writer) error, stop fun
 	return func(w http.ResponseWriter, r *http.Request) {
 		seconds, _ := strconv.ParseFloat(r.URL.Query().Get("seconds"), 64) // boundProfiles has checked it
 		d := cmp.Or(time.Duration(seconds*float64(time.Second)), byDefault)
-		err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(d + writeTimeout))
+		err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(d + metered.WriteTimeout))
 		if err == nil || errors.Is(err, http.ErrNotSupported) {
 			err = start(w)
 		}
