@@ -1,6 +1,6 @@
 // Package recipes implements common tasks on keyval's leases, revisions and watches. [Follow]
 // reloads configuration, [Register] announces a service, [Update] changes a value safely, [Acquire]
-// takes a lock, [Campaign] elects a leader, and [FollowLeader] tells others who that is.
+// takes a lock, [Lead] elects a leader, and [FollowLeader] tells others who that is.
 //
 // # Locks and elections
 //

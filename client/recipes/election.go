@@ -26,6 +26,26 @@ func Campaign(ctx context.Context, c *client.Client, name string, o Options) (*L
 	return &Leadership{l}, nil
 }
 
+// Lead keeps campaigning in the named election while the caller stays in the loop, until ctx ends. It yields
+// each time that the caller is elected. The caller leads for that iteration, and must end it when
+// [Lock.Context] ends. Lead then resigns, and campaigns again a second later.
+//
+// An error, such as during an outage of the cluster, does not end the sequence.
+func Lead(ctx context.Context, c *client.Client, name string, o Options) iter.Seq2[*Leadership, error] {
+	return func(yield func(*Leadership, error) bool) {
+		term := func() (again bool) {
+			l, err := Campaign(ctx, c, name, o)
+			if err == nil {
+				defer l.Resign() //nolint:errcheck // its lease expires anyway
+			}
+			return ctx.Err() == nil && yield(l, err)
+		}
+		for ctx.Err() == nil && term() {
+			sleep(ctx, time.Second)
+		}
+	}
+}
+
 func electionPrefix(name string) string { return elections + url.PathEscape(name) + "/" }
 
 // Proclaim changes the value that observers see. It returns [client.ErrLeaseLost] if another

@@ -106,3 +106,44 @@ func TestObserveSeesWholeRevisions(t *testing.T) {
 		_ = ann.Resign() // it has lost its key
 	})
 }
+
+// A candidate leads again after it has ended a term, and after an outage has ended one.
+func TestLead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fake.New()
+		c, line := connect(t, s)
+		other, _ := connect(t, s)
+		var tokens []uint64
+		failures := 0
+		for l, err := range recipes.Lead(t.Context(), c, "e", recipes.Options{}) {
+			if err != nil {
+				failures++
+				line.cut.Store(false)
+				continue
+			}
+			if tokens = append(tokens, l.Token()); len(tokens) == 2 {
+				line.cut.Store(true)
+				<-l.Context(t.Context()).Done()
+			} else if len(tokens) == 3 {
+				break
+			}
+		}
+		if failures != 1 || len(tokens) != 3 || tokens[0] >= tokens[1] || tokens[1] >= tokens[2] {
+			t.Errorf("got %d errors and the tokens %v, want one error and three rising tokens", failures, tokens)
+		}
+
+		// The loop has resigned, so the next candidate need not wait for its lease.
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		terms := 0
+		for _, err := range recipes.Lead(ctx, other, "e", recipes.Options{}) {
+			if terms++; err != nil {
+				t.Error(err)
+			}
+			cancel()
+		}
+		if terms != 1 {
+			t.Errorf("got %d terms before the context ended, want 1", terms)
+		}
+	})
+}
