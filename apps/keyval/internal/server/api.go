@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"time"
@@ -53,6 +54,11 @@ func (s *server) serveAPI(ctx context.Context) error {
 	}))
 	s.onClose(func() error {
 		defer h.Close()
+		if s.cfg.Cable.IsCut() { // as in a crash: no other node can take over, and requests would wait for one
+			err := s.web.Close()
+			s.node.Halt(errors.New("the node has stopped"))
+			return err
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), requestGrace)
 		defer cancel()
 		s.handOver()

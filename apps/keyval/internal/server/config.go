@@ -12,6 +12,7 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cable"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/observe/tracing/traceconfig"
@@ -182,6 +183,8 @@ type Config struct {
 	Addon func(c Config, log *slog.Logger, onClose func(func() error)) Addon
 	// Local connects the program that embeds the node. It may be nil.
 	Local *Local
+	// Cable, unless nil, carries the connections of a node in a test. The transport is then tcp.
+	Cable *cable.Cable
 	// Log, unless nil, replaces the logger that LogLevel and LogFormat describe.
 	Log *slog.Logger
 	// NewHTTPPort and NewRaftPort mean that the system has just chosen that port, so no cluster knows it.

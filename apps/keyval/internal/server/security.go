@@ -133,7 +133,7 @@ func (s *server) openSecurity(context.Context) (err error) {
 		Files:   c.files(),
 		Secured: c.isSecured(), JoinToken: c.JoinToken, Together: c.BootstrapExpect > 0, PeerPort: c.PeerPort,
 		RaftAddr: c.peerRaftAddr(), HTTPAddr: c.peerHTTPAddr(), Hosts: c.hosts(), Transport: c.Transport.Name,
-		Peers: s.peers, JoinAddrs: s.cfg.joinAddrs(), Logger: s.log,
+		Peers: s.peers, JoinAddrs: s.cfg.joinAddrs(), Logger: s.log, Cable: c.Cable,
 	})
 	if err != nil {
 		return err

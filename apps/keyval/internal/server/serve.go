@@ -352,7 +352,7 @@ func (s *server) listenAt(ctx context.Context, addrs []string) (net.Listener, er
 		}
 		return nil
 	})
-	return l, nil
+	return s.cfg.Cable.Listener(l), nil
 }
 
 func listenAdvice(err error) string {
@@ -530,7 +530,11 @@ func (s *server) tryTransport() error {
 }
 
 func (s *server) startTransport(c rafttransport.Config) (rafttransport.Transport, error) {
-	t, err := s.plugs.Transports[s.cfg.Transport.Name](c)
+	open := s.plugs.Transports[s.cfg.Transport.Name]
+	if s.cfg.Cable != nil {
+		open = s.cfg.Cable.OpenTransport
+	}
+	t, err := open(c)
 	if err == nil {
 		s.security.UseTunnels(t)
 		return t, nil

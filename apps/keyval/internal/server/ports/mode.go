@@ -81,7 +81,7 @@ func (m *member) dialPlain(ctx context.Context, network, addr string, timeout ti
 		ctx, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
-	return m.names.DialContext(ctx, network, addr)
+	return m.cfg.Cable.Dial(ctx, m.names.DialContext, network, addr)
 }
 
 // dialTLS is like [tls.Dialer.DialContext]. Timeout limits the part before TLS.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cable"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/connqueue"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/client/api/pinned"
@@ -39,6 +40,7 @@ type Config struct {
 	Peers     *membership.Client // Open makes it connect as the mode requires
 	JoinAddrs []string
 	Logger    *slog.Logger
+	Cable     *cable.Cable // nil except in tests
 }
 
 // Identity is who a node is. Its cluster and incarnation may change until the transport opens.
