@@ -11,7 +11,7 @@ import (
 // later layers.
 var layers = [][]string{
 	{"keyvaltest"},
-	{"app", "embedded"},
+	{"app", "embedded", "keyvalmetrics"},
 	{"internal/cli"},
 	{"lab", "internal/server"},
 	{"internal/observe", "internal/etcd", "internal/backup", "internal/web"},

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/backend"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/hooks"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/memstore"
@@ -51,9 +52,17 @@ type Config struct {
 	// User is the user as which [Node.Client] acts once the cluster requires a login. The default is root.
 	User string
 
+	// Flags are keyval's flags for all that has no field here, such as "-nonvoter" or "-max-format=12".
+	Flags []string
+	// Metrics, from keyvalmetrics.New, gives the node all of keyval's metrics.
+	Metrics Metrics
+
 	// Logger gets the node's messages, and must not block. By default, warnings and errors go to [slog.Default].
 	Logger *slog.Logger
 }
+
+// Metrics is implemented by the Collector of package keyvalmetrics.
+type Metrics interface{ hooks.Metrics }
 
 // reservePorts replaces each port 0 with a free one, which stays reserved until its result is closed.
 func (c *Config) reservePorts(ctx context.Context) (reserved []io.Closer, _ error) {
@@ -116,6 +125,28 @@ func (c *Config) check(logStore, transport string) error {
 	return nil
 }
 
+// A field is one of [Config] that stands for a flag. Its text is empty if it is not set.
+type field struct{ flag, name, text string }
+
+func (c *Config) fields(logStore, transport string) []field {
+	var expect string
+	if c.Expect != 0 {
+		expect = strconv.Itoa(c.Expect)
+	}
+	return []field{
+		{"id", "ID", c.ID},
+		{"haddr", "HTTPAddr", c.HTTPAddr},
+		{"raddr", "RaftAddr", c.RaftAddr},
+		{"haddr-adv", "HTTPAdvertise", c.HTTPAdvertise},
+		{"raddr-adv", "RaftAdvertise", c.RaftAdvertise},
+		{"join", "Join", strings.Join(c.Join, ",")},
+		{"bootstrap-expect", "Expect", expect},
+		{"log-store", "LogStoreName", logStore},
+		{"transport", "TransportName", transport},
+		{"secure", "Secure", strconv.FormatBool(c.Secure)},
+	}
+}
+
 // forServer converts c. It goes through keyval's flags, and so has their defaults and their checks.
 func (c *Config) forServer() (server.Config, backend.Table, error) {
 	table, logStore, transport := c.backends()
@@ -123,23 +154,13 @@ func (c *Config) forServer() (server.Config, backend.Table, error) {
 		return server.Config{}, table, err
 	}
 	flags := server.NewFlags(table)
-	for _, f := range []struct{ name, field, text string }{
-		{"id", "ID", c.ID},
-		{"haddr", "HTTPAddr", c.HTTPAddr},
-		{"raddr", "RaftAddr", c.RaftAddr},
-		{"haddr-adv", "HTTPAdvertise", c.HTTPAdvertise},
-		{"raddr-adv", "RaftAdvertise", c.RaftAdvertise},
-		{"join", "Join", strings.Join(c.Join, ",")},
-		{"log-store", "LogStoreName", logStore},
-		{"transport", "TransportName", transport},
-		{"secure", "Secure", strconv.FormatBool(c.Secure)},
-	} {
-		if f.text != "" {
-			flags.Preset(f.name, f.field, f.text)
-		}
+	if err := c.parseFlags(flags); err != nil {
+		return server.Config{}, table, err
 	}
-	if c.Expect != 0 {
-		flags.Preset("bootstrap-expect", "Expect", strconv.Itoa(c.Expect))
+	for _, f := range c.fields(logStore, transport) {
+		if f.text != "" {
+			flags.Preset(f.flag, f.name, f.text)
+		}
 	}
 	flags.PresetJoinToken("JoinToken", c.JoinToken)
 	cfg, err := flags.Config(func(string) string { return "" })

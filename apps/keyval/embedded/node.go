@@ -1,12 +1,12 @@
 // Package embedded runs a keyval node inside a Go program.
 //
 // It is the same node as the keyval program's. That program's commands work on it, and can take its data
-// directory over. It serves the HTTP API and the web page, but not etcd's API, and only one of the metrics.
+// directory over. It serves the HTTP API and the web page, but not etcd's API.
 //
 // The node reads no environment variable and changes no setting of the process, so a process can run several.
 // If it cannot write to its disk, the node stops, and the program goes on: see [Node.Done].
 //
-// For tests, use package keyvaltest.
+// Package keyvalmetrics adds the metrics. For tests, use package keyvaltest.
 package embedded
 
 import (
@@ -17,11 +17,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"time"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cable"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/hooks"
 	"github.com/forkbikash/keyval/client"
 )
 
@@ -62,7 +65,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	var n *Node
 	var alone bool
 	if err == nil {
-		n, alone, err = run(c, given, release)
+		n, alone, err = run(c, given, hooks.Cable(ctx), release)
 	}
 	if err != nil {
 		release()
@@ -83,8 +86,8 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 }
 
 // run starts the node's goroutine, which calls stopped when it ends. given is c before its ports were
-// chosen. It reports whether the node needs no other.
-func run(c, given Config, stopped func()) (_ *Node, alone bool, _ error) {
+// chosen, and via is nil except in keyvaltest. It reports whether the node needs no other.
+func run(c, given Config, via *cable.Cable, stopped func()) (_ *Node, alone bool, _ error) {
 	cfg, table, err := c.forServer()
 	if err != nil {
 		return nil, false, cmdline.Usagef("%w", err)
@@ -98,10 +101,15 @@ func run(c, given Config, stopped func()) (_ *Node, alone bool, _ error) {
 	if n.client, err = client.New([]string{"http://" + n.addr}, client.Options{Transport: transport}); err != nil {
 		return nil, false, err
 	}
+	releaseMetrics, err := hooks.Take(c.Metrics, &cfg)
+	if err != nil {
+		return nil, false, cmdline.Usagef("%w", err)
+	}
+	cfg.Cable = via
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop = stop
 	go func() {
-		err := server.Serve(ctx, cfg, table, io.Discard, io.Discard)
+		err := server.Serve(ctx, cfg, table, io.Discard, os.Stderr) // only -audit-log=stderr writes there
 		if err == nil {
 			if err = ErrRemoved; ctx.Err() != nil {
 				err = ErrClosed
@@ -110,6 +118,7 @@ func run(c, given Config, stopped func()) (_ *Node, alone bool, _ error) {
 		n.err = describe(err)
 		stop()
 		stopped()
+		releaseMetrics()
 		n.client.Close()
 		close(n.done)
 	}()
