@@ -18,7 +18,7 @@ func ExampleNew() {
 func ExampleNewCluster() {
 	cluster := keyvaltest.NewCluster(t, 3)
 	leader := cluster.Leader()
-	cluster.Stop(leader)
+	cluster.Crash(leader)
 	if _, err := cluster.Client().Put(t.Context(), "stock/teapot", []byte("12")); err != nil {
 		t.Fatal(err)
 	}

@@ -1,10 +1,13 @@
 // Package keyvaltest starts real keyval nodes for a test, in its own process, and stops them when it ends.
 // They use free ports on the loopback interface, so tests can run in parallel. Their warnings go to the test's
 // output.
+//
+// The nodes use real sockets and real time, so they do not work inside a bubble of [testing/synctest].
 package keyvaltest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -14,6 +17,8 @@ import (
 
 	"github.com/forkbikash/keyval/apps/keyval/embedded"
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
+	"github.com/forkbikash/keyval/apps/keyval/internal/base/cable"
+	"github.com/forkbikash/keyval/apps/keyval/internal/server/hooks"
 	"github.com/forkbikash/keyval/client"
 )
 
@@ -49,31 +54,38 @@ func closeNode(t testing.TB, n *embedded.Node) {
 // fail the test if they cannot do their work, so call them from the test's goroutine.
 type Cluster struct {
 	t       testing.TB
-	configs []embedded.Config
-	nodes   []*embedded.Node // nil while stopped
+	members []*member
 	client  *client.Client
 	level   slog.LevelVar
+}
+
+type member struct {
+	config       embedded.Config
+	node         *embedded.Node // of its last start
+	cable        cable.Cable
+	running      bool
+	disconnected bool
 }
 
 // NewCluster starts a new, empty cluster of n nodes, and waits until all are ready.
 func NewCluster(t testing.TB, n int) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, nodes: make([]*embedded.Node, n)}
+	c := &Cluster{t: t}
 	c.level.Set(slog.LevelWarn)
 	for i := range n {
 		id := fmt.Sprint("node", i)
-		c.configs = append(c.configs, embedded.Config{
+		c.members = append(c.members, &member{config: embedded.Config{
 			Dir: t.TempDir(), ID: id, HTTPAddr: reserve(t), RaftAddr: reserve(t), Expect: n, Logger: logger(t, &c.level).With("member", id),
-		})
+		}})
 	}
 	var err error
 	if c.client, err = client.New(c.Addrs(), client.Options{}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.close)
-	for i := range n {
-		c.configs[i].Join = c.Addrs()
-		c.start(i)
+	for _, m := range c.members {
+		m.config.Join = c.Addrs()
+		c.start(m)
 	}
 	c.awaitReady()
 	return c
@@ -93,41 +105,41 @@ func reserve(t testing.TB) string {
 func (c *Cluster) close() {
 	c.client.Close()
 	c.level.Set(slog.LevelError) // the last nodes would warn that the others are gone
-	for i, n := range c.nodes {
-		if n != nil && !leads(n) { // a leader would wait for an election
-			c.Stop(i)
-		}
-	}
-	for i := range c.nodes {
-		c.Stop(i)
+	for i := range c.members {
+		c.Crash(i) // a leader would wait for an election
 	}
 }
 
-func leads(n *embedded.Node) bool {
-	status, err := n.Client().Status(context.Background(), n.Addr())
-	return err == nil && status.Leader != nil && status.Leader.ID == status.Node.ID
+// connected returns the members that run, and are not disconnected.
+func (c *Cluster) connected() []*member {
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return !m.running || m.disconnected })
 }
 
-func (c *Cluster) running() []*embedded.Node {
-	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *embedded.Node) bool { return n == nil })
-}
+func (c *Cluster) hasQuorum() bool { return len(c.connected()) > len(c.members)/2 }
 
-func (c *Cluster) hasQuorum() bool { return len(c.running()) > len(c.nodes)/2 }
-
-func (c *Cluster) start(i int) {
+func (c *Cluster) start(m *member) {
 	c.t.Helper()
-	var err error
-	if c.nodes[i], err = embedded.Start(context.Background(), c.configs[i]); err != nil {
+	n, err := embedded.Start(hooks.WithCable(context.Background(), &m.cable), m.config)
+	if err != nil {
 		c.t.Fatal(err)
 	}
+	m.node, m.running = n, true
 }
 
+// awaitReady waits until the connected members are ready and have all earlier writes, if they are a majority.
 func (c *Cluster) awaitReady() {
 	c.t.Helper()
+	if !c.hasQuorum() {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	for _, n := range c.running() {
-		if err := n.Ready(ctx); err != nil {
+	for _, m := range c.connected() {
+		if err := m.node.Ready(ctx); err != nil {
+			c.t.Fatal(err)
+		}
+		// After a short partition, a node may be ready without knowing that it is behind.
+		if _, err := m.node.Client().Get(ctx, "keyvaltest"); err != nil && !errors.Is(err, client.ErrNotFound) {
 			c.t.Fatal(err)
 		}
 	}
@@ -136,44 +148,85 @@ func (c *Cluster) awaitReady() {
 // Client returns a client that knows all nodes, and so fails over.
 func (c *Cluster) Client() *client.Client { return c.client }
 
+// ClientOf returns the client of a program that embeds node i. It calls only that node, also while the node is
+// disconnected, and stops working when the node stops. After [Cluster.Restart], ask for a new one.
+func (c *Cluster) ClientOf(i int) *client.Client { return c.members[i].node.Client() }
+
 // Addrs returns the HTTP address of each node, for clients of your own.
 func (c *Cluster) Addrs() (addrs []string) {
-	for _, config := range c.configs {
-		addrs = append(addrs, config.HTTPAddr)
+	for _, m := range c.members {
+		addrs = append(addrs, m.config.HTTPAddr)
 	}
 	return addrs
 }
 
-// Leader waits for a leader, and returns its number.
+// Leader waits until the connected nodes agree on a leader among them, and returns its number.
 func (c *Cluster) Leader() int {
 	c.t.Helper()
 	if !c.hasQuorum() {
-		c.t.Fatalf("keyvaltest: there is no leader, because only %d of %d nodes run", len(c.running()), len(c.nodes))
+		c.t.Fatalf("keyvaltest: there is no leader, because only %d of %d nodes run and are connected", len(c.connected()), len(c.members))
 	}
 	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
-		if i := slices.IndexFunc(c.nodes, func(n *embedded.Node) bool { return n != nil && leads(n) }); i >= 0 {
-			return i
+		all := c.connected()
+		id := all[0].leader()
+		at := slices.IndexFunc(all, func(m *member) bool { return m.config.ID == id })
+		if at >= 0 && !slices.ContainsFunc(all, func(m *member) bool { return m.leader() != id }) {
+			return slices.Index(c.members, all[at])
 		}
 	}
 	c.t.Fatalf("keyvaltest: there is no leader after %v", timeout)
 	return -1
 }
 
+// leader returns the id of the leader that m knows, or "".
+func (m *member) leader() string {
+	status, err := m.node.Client().Status(context.Background(), m.node.Addr())
+	if err != nil || status.Leader == nil {
+		return ""
+	}
+	return status.Leader.ID
+}
+
 // Stop stops a node, if it runs. A leader first hands over to another node.
 func (c *Cluster) Stop(i int) {
 	c.t.Helper()
-	if n := c.nodes[i]; n != nil {
-		c.nodes[i] = nil
-		closeNode(c.t, n)
+	if m := c.members[i]; m.running {
+		m.running = false
+		closeNode(c.t, m.node)
 	}
 }
 
-// Restart stops a node, and starts it again with its data and its addresses. If a majority then runs, Restart
-// waits until those nodes are ready.
+// Crash stops a node without notice, as if its process were killed: its connections break, calls in progress
+// fail, and the others have to elect a leader if it was that. Its files keep all that it has written.
+func (c *Cluster) Crash(i int) {
+	c.t.Helper()
+	m := c.members[i]
+	m.cable.Cut()
+	if c.Stop(i); !m.disconnected {
+		m.cable.Restore()
+	}
+}
+
+// Restart stops a node, and starts it again with its data and its addresses. If a majority then runs and is
+// connected, Restart waits until those nodes have caught up.
 func (c *Cluster) Restart(i int) {
 	c.t.Helper()
 	c.Stop(i)
-	if c.start(i); c.hasQuorum() {
-		c.awaitReady()
-	}
+	c.start(c.members[i])
+	c.awaitReady()
+}
+
+// Disconnect cuts a node off from all other nodes and clients, except [Cluster.ClientOf]. Its connections
+// break, and new ones fail in both directions. That lasts until [Cluster.Reconnect], also if it restarts.
+func (c *Cluster) Disconnect(i int) {
+	c.members[i].disconnected = true
+	c.members[i].cable.Cut()
+}
+
+// Reconnect undoes [Cluster.Disconnect], and then waits like [Cluster.Restart].
+func (c *Cluster) Reconnect(i int) {
+	c.t.Helper()
+	c.members[i].disconnected = false
+	c.members[i].cable.Restore()
+	c.awaitReady()
 }
