@@ -1,5 +1,5 @@
 // Command embedded is a small service that counts visits in a keyval node of its own. Three copies form a
-// cluster, and keep counting while any two of them run.
+// cluster, and keep counting while any two of them run. Each serves its node's metrics with its own.
 package main
 
 import (
@@ -14,8 +14,15 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"github.com/forkbikash/keyval/apps/keyval/embedded"
+	"github.com/forkbikash/keyval/apps/keyval/keyvalmetrics"
 )
+
+var requests = promauto.NewCounterVec(prometheus.CounterOpts{Name: "visits_requests_total", Help: "Requests, by status."}, []string{"code"})
 
 func main() {
 	config := embedded.Config{JoinToken: os.Getenv("JOIN_TOKEN")} // secures the cluster
@@ -38,13 +45,21 @@ func run(config embedded.Config, listen string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
+	metrics := keyvalmetrics.New()
+	prometheus.MustRegister(metrics)
+	config.Metrics = metrics
+
 	node, err := embedded.Start(ctx, config)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 
-	web := &http.Server{Addr: listen, Handler: visits(node.Client()), ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute}
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.Handler())
+	mux.Handle("/", promhttp.InstrumentHandlerCounter(requests, visits(node.Client())))
+
+	web := &http.Server{Addr: listen, Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: time.Minute}
 	failed := make(chan error, 1)
 	go func() { failed <- web.ListenAndServe() }()
 	select {

@@ -43,6 +43,8 @@ func TestCopiesSurviveTheLeaderBeingKilled(t *testing.T) {
 		post(t, services[i], want)
 	}
 
+	wantMetrics(t, services[0], `visits_requests_total{code="200"} 1`, "keyval_has_leader", "go_goroutines")
+
 	c, err := client.New(nodes, client.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -58,6 +60,21 @@ func TestCopiesSurviveTheLeaderBeingKilled(t *testing.T) {
 	}
 	post(t, services[(leader+1)%3], "4\n")
 	post(t, services[(leader+2)%3], "5\n")
+}
+
+func wantMetrics(t *testing.T, service string, series ...string) {
+	t.Helper()
+	resp, err := http.Get("http://" + service + "/metrics") //nolint:noctx // the service has a timeout
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := io.ReadAll(resp.Body)
+	_ = resp.Body.Close()
+	for _, want := range series {
+		if !strings.Contains(string(got), "\n"+want) {
+			t.Errorf("got no %s among the metrics, and the error %v", want, err)
+		}
+	}
 }
 
 // post visits a page, as soon as the service listens.
