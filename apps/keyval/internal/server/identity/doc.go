@@ -19,12 +19,12 @@
 //	While it runs:
 //	a claim during the trial                  is contested: rejoins, or exits     trial.go
 //	                                          if it is unnamed or was written to
-//	a claim after the trial                   warns                               claims.go
+//	a claim after the trial                   warns                               formercluster.go
 //	a rival                                   exits, or the rival does            rival.go
 //	that it was removed                       exits                               ../membership/keeper.go
 //	that its directory has vanished           halts                               vanished.go
 //	that it is a copy                         halts                               core/node/copies.go
-//	that it is displaced                      does not vote until caught up       core/node/copycheck.go
+//	that it is displaced                      does not vote until caught up       core/node/copies.go
 //	a request of a copy                       refuses it                          core/node/copies.go
 //	a request of another cluster              refuses it                          raftguard/othercluster.go
 //
