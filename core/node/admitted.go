@@ -46,7 +46,7 @@ func (n *Node) mayVote() bool {
 	if n.unadmitted.Load() && n.hasAdmission() {
 		n.unadmitted.Store(false)
 	}
-	return !n.unadmitted.Load() && !n.copied.Load() && !n.twin.isDisplaced()
+	return !n.unadmitted.Load() && !n.copied.Load() && !n.copies.isDisplaced()
 }
 
 // hasAdmission reports whether the state or the log has a record of this incarnation. After a restart,

@@ -14,8 +14,8 @@ import (
 // A type that holds a *Node can reach all of it, and its tests need a cluster. This list only shrinks.
 func TestTypesThatHoldANode(t *testing.T) {
 	want := []string{
-		"commitBroadcaster", "diskWatch", "host", "leaderLease", "linkTester",
-		"memberTransport", "neededSnapshot", "pipeline", "twinCheck", "witness",
+		"commitBroadcaster", "copyCheck", "diskWatch", "host", "leaderLease", "linkTester",
+		"memberTransport", "neededSnapshot", "pipeline", "witness",
 	}
 	names, err := filepath.Glob("*.go")
 	if err != nil {

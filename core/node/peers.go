@@ -16,6 +16,6 @@ func (n *Node) peerState(id raft.ServerID) peers.Peer { return n.peers.Get(id, t
 func (n *Node) watchMembers() {
 	for tick.Wait(n.ctx, reconcileInterval) && n.members.SyncPeers(n.ctx) {
 		n.updateSpacing() // a leader that is left alone sends no heartbeats
-		n.twin.checkReturn()
+		n.copies.checkReturn()
 	}
 }

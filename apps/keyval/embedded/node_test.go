@@ -314,10 +314,10 @@ func TestWipedFounderRejoinsOnlyWithItsID(t *testing.T) {
 	}
 	put(t, first, "1")
 	must(t, first.Close())
-	stranger, err := Start(t.Context(), local(t, Config{InMemory: true, RaftAddr: c.RaftAddr}))
+	unnamed, err := Start(t.Context(), local(t, Config{InMemory: true, RaftAddr: c.RaftAddr}))
 	if err == nil {
-		<-stranger.Done()
-		err = stranger.Err()
+		<-unnamed.Done()
+		err = unnamed.Err()
 	}
 	if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "-id first") {
 		t.Errorf("without the id: got %v, want ErrConfig with the id", err)

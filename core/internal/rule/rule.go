@@ -20,7 +20,7 @@ const (
 	RequestSize    = "request-size"    // a request carries as many entries as fit
 	AwaitReturn    = "await-return"    // a member that returns gets its entries at once
 	CopyHalts      = "copy-halts"      // a copy of a member halts when the leader has heard its original
-	Strangers      = "strangers"       // a node refuses the requests of a copy of a member
+	CopyRefused    = "copy-refused"    // a node refuses the requests of a copy of a member
 	LeaderProbe    = "leader-probe"    // a follower suspects its leader only if a probe fails
 	EarlyMajority  = "early-majority"  // an early election begins only if a majority suspects the leader
 	OwnFault       = "own-fault"       // a follower that reaches no majority does not blame its leader

@@ -312,7 +312,7 @@ func (s *server) open(ctx context.Context) error {
 		s.openTransport,
 		s.identity.Announce,
 		s.security.JoinAtStep,
-		s.identity.ClaimLog,
+		s.identity.StampLog,
 		s.openNode,
 		s.security.EnableAuth,
 		s.configure,

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	own "github.com/forkbikash/keyval/apps/keyval/internal/security/authority"
-
 	"github.com/forkbikash/keyval/apps/keyval/lab/fleet"
 )
 
@@ -45,8 +44,8 @@ func TestFirstNodeWithoutDataRejoins(t *testing.T) {
 // listenedInTime is logged by a node that hears its former cluster before it founds one.
 const listenedInTime = "joining that cluster instead of founding one"
 
-// awaitStranger waits until the node has exited for want of an id, and has named the member's.
-func (n *node) awaitStranger() {
+// awaitUnnamedExit waits until the node has exited for want of an id, and has named the member's.
+func (n *node) awaitUnnamedExit() {
 	t := n.c.t
 	t.Helper()
 	if code := n.Code(t); code != 2 || !strings.Contains(n.Stderr.String(), "-id "+n.ID+" to rejoin") {
@@ -55,7 +54,7 @@ func (n *node) awaitStranger() {
 }
 
 // A temporary node at a stopped member's addresses leaves the member's place to it.
-func TestStrangerTakesNoMembersPlace(t *testing.T) {
+func TestUnnamedNodeTakesNoMembersPlace(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		flag      string
@@ -79,10 +78,10 @@ func TestStrangerTakesNoMembersPlace(t *testing.T) {
 			was := first.incarnation(other)
 			first.term()
 			for _, flags := range [][]string{{"-inmem"}, nil} {
-				stranger := c.outsider(&fleet.Node{ID: first.ID, Dir: filepath.Join(t.TempDir(), "data"), HTTP: first.HTTP, Raft: first.Raft}, flags...)
-				stranger.unnamed = true
-				c.begin(stranger)
-				stranger.awaitStranger()
+				temporary := c.outsider(&fleet.Node{ID: first.ID, Dir: filepath.Join(t.TempDir(), "data"), HTTP: first.HTTP, Raft: first.Raft}, flags...)
+				temporary.unnamed = true
+				c.begin(temporary)
+				temporary.awaitUnnamedExit()
 			}
 			first.start()
 			c.awaitKey("user1", "batman", first)
@@ -114,10 +113,10 @@ func TestFirstNodeWithoutDataOrIDStops(t *testing.T) {
 			} else {
 				c.begin(first)
 			}
-			first.awaitStranger()
+			first.awaitUnnamedExit()
 			if strings.Contains(first.Stderr.String(), "run keyval rejoin") { // it has founded a cluster
 				c.begin(first)
-				first.awaitStranger()
+				first.awaitUnnamedExit()
 				c.leader()
 				first.rejoin("-yes", "-join", c.nodes[1].HTTP)
 			}
@@ -129,7 +128,7 @@ func TestFirstNodeWithoutDataOrIDStops(t *testing.T) {
 }
 
 // An exit would lose what clients have written to a node in memory.
-func TestStrangerKeepsWritesInMemory(t *testing.T) {
+func TestUnnamedNodeKeepsWritesInMemory(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 2, fast...)
 	first := c.nodes[0]
@@ -297,13 +296,13 @@ func TestReplacedClusterStopsNoOther(t *testing.T) {
 }
 
 // Another cluster calls a node that was announced to it by mistake.
-func TestStrangerStopsNoCluster(t *testing.T) {
+func TestMistakenClaimStopsNoCluster(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 1, fast...)
-	n, stranger := c.nodes[0], c.found()
+	n, caller := c.nodes[0], c.found()
 	id := n.mustStatus().ClusterID
-	await(t, "the stranger to give up", func() error {
-		a, err := stranger.do(http.MethodPost, "/join", fmt.Sprintf(`{"id":%q,"addr":%q,"http_addr":%q}`, n.ID, n.Raft, n.HTTP))
+	await(t, "the caller to give up", func() error {
+		a, err := caller.do(http.MethodPost, "/join", fmt.Sprintf(`{"id":%q,"addr":%q,"http_addr":%q}`, n.ID, n.Raft, n.HTTP))
 		if err == nil && a.status/100 != 4 {
 			err = fmt.Errorf("got %v", a)
 		}

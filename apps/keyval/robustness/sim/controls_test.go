@@ -51,7 +51,7 @@ var controls = []struct {
 	{"stale-snapshot", Config{Faults: []string{"replacement", "repeated snapshot"}}, nil},
 	{"snapshot-metadata", Config{BareSnapshots: true, Faults: []string{"mislabelled snapshot"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState}},
 	{"copy-halts", Config{Faults: []string{"copies"}}, nil},
-	{"strangers", Config{Faults: []string{"forked copies"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState, check.TrueRead, check.WatchOrder}},
+	{"copy-refused", Config{Faults: []string{"forked copies"}}, []check.Rule{check.Lost, check.Linearizable, check.RealTime, check.SameState, check.TrueRead, check.WatchOrder}},
 	{"shorter-lease", Config{Faults: []string{"changed timeout"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"saved-lease", Config{Faults: []string{"changed timeout"}}, []check.Rule{check.Linearizable, check.RealTime}},
 	{"granted-lease", Config{Faults: []string{"reset leader"}}, []check.Rule{check.Linearizable, check.RealTime}},

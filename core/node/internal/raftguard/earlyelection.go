@@ -21,7 +21,7 @@ import (
 //     would reject.
 //  2. A voter agrees if it suspects the leader too, and has granted it no lease (grantedlease.go). If it has
 //     a newer log, or the same log and a lower id, it claims precedence instead, so votes are not split.
-//  3. The voter with a majority and no such rival campaigns. Only TimeoutNow makes Raft do that at once.
+//  3. The voter with a majority and no such competitor campaigns. Only TimeoutNow makes Raft do that at once.
 //  4. After a TimeoutNow, Raft marks its requests as part of a leadership transfer, for which voters abandon
 //     their leader. The candidate removes that mark, and each voter that agrees adds it for itself.
 //
@@ -67,12 +67,12 @@ func (r *Raft) seekElection(ctx context.Context, about doubt) {
 		}
 		return n
 	}
-	var rivalsHeard time.Time // when a voter that has not answered is no longer awaited
+	var competitorsHeard time.Time // when a voter that has not answered is no longer awaited
 	for r.suspects(about.term) {
 		select {
 		case a := <-answers:
 			if verdicts[a.voter] == pending {
-				rivalsHeard = time.Now().Add(grace + a.took)
+				competitorsHeard = time.Now().Add(grace + a.took)
 			}
 			verdicts[a.voter] = a.verdict
 		case <-time.After(grace / 2):
@@ -86,7 +86,7 @@ func (r *Raft) seekElection(ctx context.Context, about doubt) {
 			return
 		}
 		majority := count(agrees) >= needed || rule.Off(rule.EarlyMajority)
-		best := count(precedes) == 0 && (count(pending) == 0 || time.Now().After(rivalsHeard))
+		best := count(precedes) == 0 && (count(pending) == 0 || time.Now().After(competitorsHeard))
 		if majority && best && ctx.Err() == nil && r.isElector() && !r.config.Yields() && r.campaignEarly(about) {
 			return
 		}

@@ -99,24 +99,24 @@ type Raft struct {
 	// Transport is the transport that Raft sends its requests on. Callers may use it too.
 	Transport raft.Transport
 
-	config    Config
-	guard     *guard.Guard
-	stored    leaderLog
-	disk      timedStore
-	size      logSize
-	snapshots repairedSnapshots
-	last      lastCandidate
-	rivals    rivals
-	detector  detector
-	promises  promises
-	followers followers
-	unstamped arrivals
-	ballot    ballot
-	budgets   sync.Map              // bytes for the next request that catches up, by server id
-	sent      sync.Map              // sentRequest by server id, if invariants are enabled
-	withheld  atomic.Uint64         // the term in which the last vote was withheld; 0 if it was saved
-	reloadMu  sync.Mutex            // held while Raft's configuration is changed
-	refused   atomic.Pointer[error] // why the newest snapshot was not restored at the start
+	config      Config
+	guard       *guard.Guard
+	stored      leaderLog
+	disk        timedStore
+	size        logSize
+	snapshots   repairedSnapshots
+	last        lastCandidate
+	competitors competitors
+	detector    detector
+	promises    promises
+	followers   followers
+	unstamped   arrivals
+	ballot      ballot
+	budgets     sync.Map              // bytes for the next request that catches up, by server id
+	sent        sync.Map              // sentRequest by server id, if invariants are enabled
+	withheld    atomic.Uint64         // the term in which the last vote was withheld; 0 if it was saved
+	reloadMu    sync.Mutex            // held while Raft's configuration is changed
+	refused     atomic.Pointer[error] // why the newest snapshot was not restored at the start
 
 	forgottenLease time.Duration // see forgottenleader.go
 

@@ -156,7 +156,7 @@ func TestOnlyRaftSeesPlaceholders(t *testing.T) {
 		}
 		r.noteCandidate(&raft.RequestPreVoteRequest{RPCHeader: a.header(), Term: 4, LastLogIndex: 2, LastLogTerm: 2})
 		if r.last.mayWin("a", r.LastContact()) {
-			l.Error("a candidate whose log is older than the snapshot counts as a rival")
+			l.Error("a candidate whose log is older than the snapshot counts as a competitor")
 		}
 	})
 }

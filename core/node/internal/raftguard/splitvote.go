@@ -15,20 +15,20 @@ import (
 // other's pre-votes (requestPreVote in its raft.go). Each then votes for itself, and the cluster waits
 // for another election timeout. With round trips of 240 ms, that happens in a fifth of the elections.
 //
-// So a voter leaves the election to a rival for half a heartbeat timeout, which is at least two round
-// trips: to any rival that asked before it did, and to the better of two that ask at once. That only
-// delays pre-votes, which promise nothing, and only briefly, because the rival may be unable to win.
+// So a voter leaves the election to a competitor for half a heartbeat timeout, which is at least two round
+// trips: to any competitor that asked before it did, and to the better of two that ask at once. That only
+// delays pre-votes, which promise nothing, and only briefly, because the competitor may be unable to win.
 //
 // This file can be deleted when pre-votes break ties.
 
-// rivals records until when this node leaves the election to others.
-type rivals struct {
+// competitors records until when this node leaves the election to others.
+type competitors struct {
 	mu     sync.Mutex
 	any    time.Time
 	better time.Time // for those with a newer log, or the same log and a lower id
 }
 
-func (v *rivals) until() (anyRival, better time.Time) {
+func (v *competitors) until() (anyCompetitor, better time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.any, v.better
@@ -56,15 +56,15 @@ func (r *Raft) noteCandidate(request *raft.RequestPreVoteRequest) {
 	}
 	c := r.config.Raft
 	until := time.Now().Add(max(0, c.HeartbeatTimeout-time.Since(r.LastContact())) + c.HeartbeatTimeout/2)
-	r.rivals.mu.Lock()
-	defer r.rivals.mu.Unlock()
-	r.rivals.any = until
+	r.competitors.mu.Lock()
+	defer r.competitors.mu.Unlock()
+	r.competitors.any = until
 	if order > 0 || bytes.Compare(request.ID, []byte(c.LocalID)) < 0 {
-		r.rivals.better = until
+		r.competitors.better = until
 	}
 }
 
-// patientVotes asks for pre-votes unless a rival is about to be elected.
+// patientVotes asks for pre-votes unless a competitor is about to be elected.
 type patientVotes struct {
 	raft.WithPreVote
 	raft *Raft
@@ -76,13 +76,13 @@ func (t patientVotes) RequestPreVote(id raft.ServerID, target raft.ServerAddress
 	if !r.started.Load() {
 		return t.WithPreVote.RequestPreVote(id, target, args, resp)
 	}
-	until, _ := r.rivals.until()
+	until, _ := r.competitors.until()
 	until = later(until, time.Now().Add(r.untilVote(args)))
 	if !r.campaignsAfter(args.Term, func() bool { return time.Now().Before(until) || r.ballot.isBusy() || r.letsAskFirst(id) }) {
 		return nil // not granted
 	}
 	err := t.WithPreVote.RequestPreVote(id, target, args, resp)
-	if _, better := r.rivals.until(); err == nil && resp.Granted {
+	if _, better := r.competitors.until(); err == nil && resp.Granted {
 		resp.Granted = r.campaignsAfter(args.Term, func() bool { return time.Now().Before(better) })
 	}
 	if err == nil && resp.Granted { // see slowelection.go

@@ -59,18 +59,18 @@ func TestSplitVote(t *testing.T) {
 	}
 }
 
-// A rival that asks for pre-votes, but never for votes, delays an election by at most half a heartbeat
+// A competitor that asks for pre-votes, but never for votes, delays an election by at most half a heartbeat
 // timeout, however long the election timeout is.
 func TestRivalThatCannotWin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, false)
 		s := setup{config: func(c *raft.Config) { c.ElectionTimeout = time.Minute }}
 		ids := []string{"a", "b", "c", "d", "e"}
-		rival := l.wire("a")
+		competitor := l.wire("a")
 		go func() {
 			for {
 				select {
-				case rpc := <-rival.Consumer():
+				case rpc := <-competitor.Consumer():
 					rpc.Respond(nil, errors.New("deaf"))
 				case <-t.Context().Done():
 					return
@@ -93,7 +93,7 @@ func TestRivalThatCannotWin(t *testing.T) {
 		for _, n := range nodes {
 			asking.Go(func() {
 				var resp raft.RequestPreVoteResponse
-				if err := rival.RequestPreVote(raft.ServerID(n.id), raft.ServerAddress(n.id), &request, &resp); err != nil || !resp.Granted {
+				if err := competitor.RequestPreVote(raft.ServerID(n.id), raft.ServerAddress(n.id), &request, &resp); err != nil || !resp.Granted {
 					t.Errorf("the pre-vote of %s: got %+v, %v, want it granted", n.id, resp, err)
 				}
 			})

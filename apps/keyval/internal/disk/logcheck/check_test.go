@@ -45,7 +45,7 @@ func (n *testNode) must(err error) {
 	}
 }
 
-func (n *testNode) claim() { n.must(Claim(n.dir, n.store)) }
+func (n *testNode) stamp() { n.must(Stamp(n.dir, n.store)) }
 
 func (n *testNode) setTerm(term uint64) { n.must(n.store.SetUint64([]byte(termKey), term)) }
 
@@ -94,7 +94,7 @@ func (n *testNode) catchUp(released bool) {
 
 // run leaves entries 1 to 20 of term 3.
 func (n *testNode) run() {
-	n.claim()
+	n.stamp()
 	n.log(3, 1)
 	n.catchUp(false)
 }
@@ -138,14 +138,14 @@ func TestCheckPasses(t *testing.T) {
 		"healthy":               func(n *testNode) { n.run(); n.snapshot(3, 10, "c1") },
 		"released":              func(n *testNode) { n.runReleased(); n.snapshot(3, 10, "c1") },
 		"no state is left":      func(n *testNode) { n.run(); n.loseLog() },
-		"interrupted bootstrap": func(n *testNode) { n.claim(); n.setTerm(1); n.must(n.dir.Renew("")) },
-		"installed snapshot":    func(n *testNode) { n.claim(); n.setTerm(3); n.snapshot(3, 10, "c1"); n.catchUp(false) },
+		"interrupted bootstrap": func(n *testNode) { n.stamp(); n.setTerm(1); n.must(n.dir.Renew("")) },
+		"installed snapshot":    func(n *testNode) { n.stamp(); n.setTerm(3); n.snapshot(3, 10, "c1"); n.catchUp(false) },
 		"interrupted install":   func(n *testNode) { n.run(); n.snapshot(3, 30, "c1") },
-		"interrupted join":      func(n *testNode) { n.run(); n.joinAnew(); n.claim(); n.setTerm(3) },
+		"interrupted join":      func(n *testNode) { n.run(); n.joinAnew(); n.stamp(); n.setTerm(3) },
 		"interrupted join after an upgrade": func(n *testNode) {
 			n.runReleased()
 			n.joinAnew()
-			n.claim()
+			n.stamp()
 			n.setTerm(3)
 		},
 		"released node that only knows its predecessor": func(n *testNode) {
@@ -184,7 +184,7 @@ func TestCheckPasses(t *testing.T) {
 			n := newNode(t, "node0")
 			setUp(n)
 			n.must(Check(n.dir, "DIR", n.store))
-			n.claim()
+			n.stamp()
 			n.must(Check(n.dir, "DIR", n.store))
 		})
 	}
@@ -202,10 +202,10 @@ func TestCheckRefuses(t *testing.T) {
 		{name: "lost term", want: gone, setUp: func(n *testNode) { n.run(); n.setTerm(0) }},
 		{name: "lost term beside a snapshot", want: gone, setUp: func(n *testNode) { n.run(); n.snapshot(3, 10, "c1"); n.setTerm(0) }},
 		{name: "log from before the snapshot's term", want: gone, setUp: func(n *testNode) { n.run(); n.snapshot(4, 30, "c1") }},
-		{name: "lost after a recovery", want: gone, setUp: func(n *testNode) { n.run(); n.recoverAt(20); n.claim(); n.loseLog() }},
+		{name: "lost after a recovery", want: gone, setUp: func(n *testNode) { n.run(); n.recoverAt(20); n.stamp(); n.loseLog() }},
 		{name: "lost after a release's recovery", want: gone, setUp: func(n *testNode) { n.recoverAt(20); n.catchUp(true) }},
 		{name: "lost after a recovery and a snapshot", want: gone, setUp: func(n *testNode) { n.recoverAt(20); n.snapshot(4, 30, "c2") }},
-		{name: "lost during a conversion", want: gone, setUp: func(n *testNode) { n.convert(); n.claim(); n.loseLog() }},
+		{name: "lost during a conversion", want: gone, setUp: func(n *testNode) { n.convert(); n.stamp(); n.loseLog() }},
 		{name: "lost after a conversion", want: gone, setUp: func(n *testNode) { n.convert(); n.must(n.dir.FinishConversion()) }},
 		{name: "lost during a conversion, after a snapshot", want: gone, setUp: func(n *testNode) { n.convert(); n.snapshot(2, 9, "c1") }},
 
@@ -247,7 +247,7 @@ func TestCheckRefuses(t *testing.T) {
 			n.run()
 			old := n.loseLog()
 			n.recoverAt(20)
-			n.claim()
+			n.stamp()
 			n.store = old
 		}},
 
@@ -271,7 +271,7 @@ func TestCheckRefuses(t *testing.T) {
 		}},
 		{name: "another cluster's snapshot after the log", want: "belongs to cluster c9", setUp: func(n *testNode) { n.run(); n.snapshot(3, 30, "c9") }},
 		{name: "another cluster's snapshot within the log", want: "belongs to cluster c9", setUp: func(n *testNode) { n.run(); n.snapshot(2, 10, "c9") }},
-		{name: "lost snapshot after an install", want: "holds no snapshot", setUp: func(n *testNode) { n.claim(); n.setTerm(3); n.catchUp(false) }},
+		{name: "lost snapshot after an install", want: "holds no snapshot", setUp: func(n *testNode) { n.stamp(); n.setTerm(3); n.catchUp(false) }},
 		{name: "lost snapshot of a release", want: "holds no snapshot", setUp: func(n *testNode) { n.setTerm(3); n.catchUp(true) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -292,10 +292,10 @@ func TestCheckRefuses(t *testing.T) {
 }
 
 // Raft would otherwise append entries of a lower term than the snapshot's.
-func TestClaimSavesTheSnapshotsTerm(t *testing.T) {
+func TestStampSavesTheSnapshotsTerm(t *testing.T) {
 	n := newNode(t, "node0")
 	n.recoverAt(10)
-	n.claim()
+	n.stamp()
 	if term, err := n.store.GetUint64([]byte(termKey)); term != 3 {
 		t.Errorf("got term %d (%v), want 3", term, err)
 	}

@@ -7,11 +7,11 @@
 // An empty log beside a snapshot is healthy after Raft has installed that snapshot. But Raft saves a term
 // before it stores anything of that term, so a store whose term is below its snapshot's has been lost.
 // Only a recovery and the conversion of etcd's data write a snapshot without Raft. They are exempt until
-// the node first runs, and [Claim] then saves the snapshot's term.
+// the node first runs, and [Stamp] then saves the snapshot's term.
 //
 // # Another log
 //
-// Before Raft starts, [Claim] saves a stamp in the log store, and then a copy in DIR/owner.json. The stamp
+// Before Raft starts, [Stamp] saves a stamp in the log store, and then a copy in DIR/owner.json. The stamp
 // shows whose log it is. The copy shows that a log without that stamp is not the node's, and applies only to
 // the incarnation, cluster and log directory that it names. Earlier releases, which know neither, can
 // therefore recover, rejoin and migrate the directory.

@@ -59,9 +59,9 @@ func readStamp(store raft.StableStore) (s stamp, err error) {
 	return s, nil
 }
 
-// Claim records that store is the log of the node in dir. Call it after [Check], once the marker has the
+// Stamp records that store is the log of the node in dir. Call it after [Check], once the marker has the
 // node's incarnation and cluster, and before Raft starts. It can be repeated after a crash.
-func Claim(dir *datadir.Dir, store logstore.Store) error {
+func Stamp(dir *datadir.Dir, store logstore.Store) error {
 	c, err := read(dir, store)
 	if err != nil {
 		return err

@@ -117,7 +117,7 @@ func (n *Node) round(ctx context.Context, meet GreetFunc) (o Outcome, why string
 	if why := n.object(all); why != "" {
 		return o, why, nil
 	}
-	return n.claim(ctx, meet)
+	return n.bid(ctx, meet)
 }
 
 // object returns the node's objection, and tells it to those that greet it from now on.
@@ -151,21 +151,21 @@ func (n *Node) join(cluster string) (o Outcome, why string) {
 }
 
 // review records which nodes are present. It releases the node from a promise whose founder no
-// longer claims it, because that founder has promised another node or lost its directory. Only
+// longer bids for it, because that founder has promised another node or lost its directory. Only
 // greetings from after the promise count.
 func (n *Node) review(all []Greeting, before int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.met = make(map[string]bool, len(all))
-	claimed, dropped := false, false
+	upheld, dropped := false, false
 	for _, g := range all {
 		n.met[g.cluster()] = true
 		if g.ID == founder(n.promised) {
-			claimed = claimed || g.Promised == n.promised
+			upheld = upheld || g.Promised == n.promised
 			dropped = dropped || g.Promised != n.promised
 		}
 	}
-	if !dropped || claimed || n.changes != before {
+	if !dropped || upheld || n.changes != before {
 		return nil
 	}
 	return n.promise("")
@@ -183,15 +183,15 @@ func (n *Node) promise(cluster string) error {
 	return nil
 }
 
-// claim asks all other nodes for their promises, and founds the cluster if it gets them.
-func (n *Node) claim(ctx context.Context, meet GreetFunc) (o Outcome, why string, err error) {
+// bid asks all other nodes for their promises, and founds the cluster if it gets them.
+func (n *Node) bid(ctx context.Context, meet GreetFunc) (o Outcome, why string, err error) {
 	mine := n.self.cluster()
 	before, err := n.promiseSelf()
 	if err != nil {
 		return o, "", err
 	}
 	greeting, _ := n.greeting()
-	greeting.Claim = greeting.Promised == mine
+	greeting.Bid = greeting.Promised == mine
 	answers := meet(ctx, greeting)
 	if c := existing(answers); c != "" {
 		o, why = n.join(c)
@@ -220,7 +220,7 @@ func (n *Node) claim(ctx context.Context, meet GreetFunc) (o Outcome, why string
 	return Outcome{Cluster: mine, Found: true}, "", nil
 }
 
-// yield withdraws a claim that the node made before it saw a smaller ID, so that the nodes that
+// yield withdraws a bid that the node made before it saw a smaller ID, so that the nodes that
 // promised to it are free again.
 func (n *Node) yield() error {
 	n.mu.Lock()
@@ -231,7 +231,7 @@ func (n *Node) yield() error {
 	return n.promise("")
 }
 
-// promiseSelf binds the node to its own claim, unless it is bound to another's.
+// promiseSelf binds the node to its own bid, unless it is bound to another's.
 func (n *Node) promiseSelf() (changes int, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -241,8 +241,8 @@ func (n *Node) promiseSelf() (changes int, err error) {
 	return n.changes, err
 }
 
-// Greet answers another node's greeting. It grants a claim only if it has seen the claimant at one
-// of its own join addresses, and either has not promised another node or can yield its own claim to
+// Greet answers another node's greeting. It grants a bid only if it has seen the bidder at one
+// of its own join addresses, and either has not promised another node or can yield its own bid to
 // a node that takes precedence. It never promises to a node that may lack some of its data.
 func (n *Node) Greet(g Greeting) (Greeting, error) {
 	n.mu.Lock()
@@ -250,7 +250,7 @@ func (n *Node) Greet(g Greeting) (Greeting, error) {
 	mine, theirs := n.self.cluster(), g.cluster()
 	free := n.promised == "" || n.promised == theirs || n.promised == mine && precedence(g, n.self) < 0
 	free = free && conflict(g, n.self) == "" && compareData(g.Data, n.self.Data) <= 0
-	if g.Claim && theirs != mine && free && !n.settled && n.met[theirs] && g.Expect == n.self.Expect && g.sameToken(n.self) {
+	if g.Bid && theirs != mine && free && !n.settled && n.met[theirs] && g.Expect == n.self.Expect && g.sameToken(n.self) {
 		if err := n.promise(theirs); err != nil {
 			return Greeting{}, err
 		}
@@ -278,8 +278,8 @@ type Greeting struct {
 	// Objection is why the node does not found the cluster from its data.
 	Objection string `json:"objection,omitempty"`
 
-	// Claim asks for the promise to join the cluster that the sender founds.
-	Claim bool `json:"claim,omitempty"`
+	// Bid asks for the promise to join the cluster that the sender founds.
+	Bid bool `json:"claim,omitempty"`
 }
 
 // sameToken reports whether the tokens allow both nodes in one cluster. A node need not have a

@@ -2,11 +2,11 @@
 //
 // Each node knows the others' addresses and how many there are, and polls all of them. If one
 // belongs to a cluster, the node joins it. Once all answer and none has a cluster, the node with
-// the smallest ID claims the others. Each promises to join that cluster and no other, and writes
-// the promise to disk before it answers. With all promises the claimant founds the cluster, and the
+// the smallest ID bids for the others' promises. Each promises to join that cluster and no other, and writes
+// the promise to disk before it answers. With all promises the bidder founds the cluster, and the
 // others join it in the usual way.
 //
-// Two rules prevent a second cluster. A node is bound to one claim at a time, and only the claimant
+// Two rules prevent a second cluster. A node is bound to one bid at a time, and only the bidder
 // can release it, so two clusters would need twice the expected number of nodes. And a node that
 // restarts with an empty directory finds at least one other node either in the cluster or
 // unreachable, so it founds none.

@@ -109,7 +109,7 @@ func (m *Manager) checkJoinCluster(ctx context.Context) error {
 		return err
 	}
 	for _, r := range reports {
-		if m.mayHaveLostData(ctx, r) {
+		if m.mayBeWiped(ctx, r) {
 			m.log.Warn("the node that -join names has probably lost its data: run keyval doctor with its address", "address", r.At)
 		} else if r.Leader != nil { // a leaderless node may be left over from before a recovery
 			return fmt.Errorf("%s belongs to cluster %s and -join=%s to cluster %s: omit -join; if that node has lost its data, this directory may be the only copy, so keep it and see keyval recover -h; "+
@@ -260,12 +260,12 @@ func (m *Manager) askUnlessGone(ctx context.Context, addr string, r node.JoinReq
 	return err
 }
 
-// ClaimLog records whose the log is, so that no other can take its place.
-func (m *Manager) ClaimLog(context.Context) error {
+// StampLog records whose the log is, so that no other can take its place.
+func (m *Manager) StampLog(context.Context) error {
 	if m.self.Dir == nil {
 		return nil
 	}
-	if err := logcheck.Claim(m.self.Dir, m.self.Store); err != nil {
+	if err := logcheck.Stamp(m.self.Dir, m.self.Store); err != nil {
 		return fmt.Errorf("record the owner of the log: %w", m.self.Dir.ExplainPermission(err))
 	}
 	return nil

@@ -65,9 +65,9 @@ func (f *FormerCluster) idFlag() string {
 	return "-id " + shellword.Quote(f.NodeID)
 }
 
-// strangerError ends a node that has no data and was given no id, at the addresses of a member of f. It is a
+// unnamedError ends a node that has no data and was given no id, at the addresses of a member of f. It is a
 // usage error, so that systemd does not restart the node.
-func strangerError(f *FormerCluster) error {
+func unnamedError(f *FormerCluster) error {
 	return cmdline.Usagef("the cluster at %s has a member at this node's addresses, but this node has no data and was given no id: "+
 		"if it is that member and its data is lost, start it with %s to rejoin; otherwise choose another -haddr and -raddr",
 		strings.Join(f.HTTPAddrs, ","), f.idFlag())
@@ -83,7 +83,7 @@ func (m *Manager) mayJoin(f *FormerCluster) bool {
 	return !m.isUnnamed() && cmp.Or(f.NodeID, m.self.NodeID) == m.self.NodeID
 }
 
-// askCaller returns the cluster of a node that has called this one, or nil if the caller is a stranger.
+// askCaller returns the cluster of a node that has called this one, or nil if that is not its former cluster.
 // Its cluster must list this node at its present addresses, and not only as one that is to join.
 func (m *Manager) askCaller(ctx context.Context, c *claim) *FormerCluster {
 	f, caller := &FormerCluster{NodeID: c.want}, c.from
@@ -127,7 +127,7 @@ func (m *Manager) listenForCluster(ctx context.Context) error {
 	f, err := m.awaitCall(ctx)
 	m.claim.Store(nil)
 	if f != nil && !m.mayJoin(f) {
-		return errors.Join(strangerError(f), err)
+		return errors.Join(unnamedError(f), err)
 	}
 	if f != nil {
 		m.log.Warn("this node has no data, but a cluster lists it as a member: joining that cluster instead of founding one; to replace that cluster, stop its nodes, and start this one on a new directory",
@@ -203,9 +203,9 @@ func (m *Manager) callVoters(ctx context.Context) {
 	}
 }
 
-// mayHaveLostData reports whether r is from a member of this node's cluster that has founded an empty one. This
+// mayBeWiped reports whether r is from a member of this node's cluster that has founded an empty one. This
 // node must then start although -join names that member, because only its call can stop it, or raise the alarm.
-func (m *Manager) mayHaveLostData(ctx context.Context, r membership.Report) bool {
+func (m *Manager) mayBeWiped(ctx context.Context, r membership.Report) bool {
 	if r.Usage != nil && slices.ContainsFunc(r.Usage.WarningDetails, func(w api.Warning) bool { return w.Wiped }) {
 		return true
 	}

@@ -174,7 +174,7 @@ func (m *Manager) contested(why string, former *FormerCluster) error {
 		why = fmt.Sprintf(advice, why, shellword.Quote(m.cfg.Dir), shellword.Quote(m.file(ContestedName)))
 	}
 	if m.isUnnamed() || former != nil && !m.mayJoin(former) {
-		return cmdline.Usagef("%s", why) // as for strangerError
+		return cmdline.Usagef("%s", why) // as for unnamedError
 	}
 	return &contestedError{why, former}
 }

@@ -26,15 +26,15 @@ type Keeper struct {
 	LeaderTimeout time.Duration // how long to go without a leader before asking the others
 	Restarted     bool          // the node was a member before it started
 
-	// OnRival is called in place of [node.Node.MarkRemoved] when a [Rival] claims that this node was
+	// OnRival is called in place of [node.Node.MarkRemoved] when a [Rival] says that this node was
 	// removed. It may be nil.
 	OnRival func(Rival)
 	// Recovered means that the node's cluster was recovered from this node.
 	Recovered bool
-	rivals    sync.Map // when each cluster first made that claim
+	rivals    sync.Map // when each cluster first said so
 
 	// forked means that Addrs may lead to a cluster with another history. Asking there again would put this
-	// node in its twin's place as soon as that reboots.
+	// node in the other process's place as soon as that reboots.
 	forked atomic.Bool
 }
 

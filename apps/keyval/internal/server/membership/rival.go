@@ -32,8 +32,8 @@ func (k *Keeper) removedBy(err error) bool {
 	}
 	own := k.Node.Cluster()
 	alone := len(own.Members) == 1
-	stranger := !slices.ContainsFunc(own.Members, func(m node.Member) bool { return m.ID == r.node })
-	if k.OnRival == nil || r.cluster == "" || r.cluster == k.Node.Record().ClusterID || !alone && (!k.Recovered || !stranger) {
+	nonmember := !slices.ContainsFunc(own.Members, func(m node.Member) bool { return m.ID == r.node })
+	if k.OnRival == nil || r.cluster == "" || r.cluster == k.Node.Record().ClusterID || !alone && (!k.Recovered || !nonmember) {
 		k.Node.MarkRemoved()
 		return true
 	}

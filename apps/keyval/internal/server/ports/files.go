@@ -95,7 +95,7 @@ func (f *files) openHTTPS() (*certs.HTTPS, error) {
 	return certs.OpenHTTPS(c.HTTP, host, f.log)
 }
 
-// warnOfOpenPorts logs what strangers could do, at a node that does not use the cluster's CA.
+// warnOfOpenPorts logs what unknown clients could do, at a node that does not use the cluster's CA.
 func (m *member) warnOfOpenPorts() {
 	c := m.cfg
 	remedy := func(flags string) string {
