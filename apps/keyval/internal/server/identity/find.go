@@ -32,19 +32,20 @@ func (m *Manager) FindCluster(ctx context.Context) (err error) {
 		}
 		return m.checkJoinCluster(ctx)
 	}
-	if !m.cfg.Converts && id.Dir != nil && id.Dir.Converting() {
+	ownDir := id.Dir != nil && !m.cfg.Converts // and not etcd's
+	if ownDir && id.Dir.Converting() {
 		return fmt.Errorf("%s was being converted, but etcd's files are gone: put them back or, if the other members run the cluster, run keyval rejoin -join ADDR %[1]s", shellword.Quote(m.cfg.Dir))
 	}
 	if m.cfg.Converts && m.cfg.BootstrapExpect < 2 {
 		return m.foundFromEtcd(ctx)
 	}
-	if !m.cfg.Converts && id.Dir != nil && id.Dir.Marker().Joining {
+	if ownDir && id.Dir.Marker().Joining {
 		id.ClusterID = "" // the cluster that an earlier run found may have been replaced
 	}
 	if err := m.listenForCluster(ctx); err != nil {
 		return err
 	}
-	if len(m.cfg.Join)+len(m.cfg.Peers) == 0 {
+	if !m.hasSeeds() {
 		if err := m.found(); err != nil {
 			return err
 		}
@@ -54,7 +55,7 @@ func (m *Manager) FindCluster(ctx context.Context) (err error) {
 		return cmdline.Usagef("a node cannot join a secured cluster through a Raft address, because it has no certificate yet: give the HTTP address of a node, as in keyval -join=HOST:PORT")
 	}
 	addrs := m.host.JoinAddrs()
-	if id.Dir != nil && id.Dir.Marker().Member && !id.Volatile && !m.cfg.Converts {
+	if lostData := ownDir && id.Dir.Marker().Member && !id.Volatile; lostData {
 		if err := m.awaitLeader(ctx, addrs); err != nil {
 			return err
 		}
@@ -119,6 +120,8 @@ func (m *Manager) checkJoinCluster(ctx context.Context) error {
 	}
 	return nil
 }
+
+func (m *Manager) hasSeeds() bool { return len(m.cfg.Join)+len(m.cfg.Peers) > 0 }
 
 func hasCluster(reports []membership.Report, id string) bool {
 	return slices.ContainsFunc(reports, func(r membership.Report) bool { return r.ClusterID == id })
@@ -247,11 +250,12 @@ func (m *Manager) askUnlessGone(ctx context.Context, addr string, r node.JoinReq
 		return err
 	}
 	err := m.peers.Join(ctx, addr, r)
-	if membership.OtherCluster(err) && !m.cfg.Converts && !hasCluster(m.peers.Peek(ctx, m.host.JoinAddrs(), membership.RequestTimeout), m.self.ClusterID) {
+	mayBeReplaced := membership.OtherCluster(err) && !m.cfg.Converts
+	if mayBeReplaced && !hasCluster(m.peers.Peek(ctx, m.host.JoinAddrs(), membership.RequestTimeout), m.self.ClusterID) {
 		m.log.Info("the cluster that this node was about to join has been replaced", "cluster", m.self.ClusterID)
 		return membership.ErrClusterGone
 	}
-	if err == nil || m.cfg.BootstrapExpect == 0 || errors.As(err, new(*membership.Refusal)) {
+	if answered := err == nil || errors.As(err, new(*membership.Refusal)); answered || m.cfg.BootstrapExpect == 0 {
 		return err
 	}
 	if bootstrap.ClusterLost(m.peers.Greet(ctx, m.host.JoinAddrs(), bootstrap.Greeting{})) {

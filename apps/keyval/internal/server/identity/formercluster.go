@@ -105,7 +105,9 @@ func (m *Manager) askCaller(ctx context.Context, c *claim) *FormerCluster {
 		return nil
 	}
 	isThisNode := func(member api.Member) bool {
-		return (member.ID == m.self.NodeID || m.isUnnamed()) && member.RaftAddr == m.cfg.Link.RaftAddr && (member.HTTPAddr == m.cfg.Link.HTTPAddr || m.cfg.Link.PeerPort || m.cfg.NewHTTPPort)
+		anyHTTPAddr := m.cfg.Link.PeerPort || m.cfg.NewHTTPPort
+		isHere := member.RaftAddr == m.cfg.Link.RaftAddr && (member.HTTPAddr == m.cfg.Link.HTTPAddr || anyHTTPAddr)
+		return isHere && (member.ID == m.self.NodeID || m.isUnnamed())
 	}
 	at := slices.IndexFunc(theirs.Members, isThisNode)
 	if at < 0 || theirs.Members[at].Joining {
@@ -121,7 +123,7 @@ func (m *Manager) askCaller(ctx context.Context, c *claim) *FormerCluster {
 
 // listenForCluster makes a node without data and without peers join its former cluster or stop, if that calls.
 func (m *Manager) listenForCluster(ctx context.Context) error {
-	if m.cfg.ListenTime == 0 || len(m.cfg.Join)+len(m.cfg.Peers) > 0 || m.host.IsSecured() { // a secured node has no certificate yet
+	if listens := m.cfg.ListenTime > 0 && !m.hasSeeds(); !listens || m.host.IsSecured() { // a secured node has no certificate yet
 		return nil
 	}
 	f, err := m.awaitCall(ctx)
@@ -212,9 +214,7 @@ func (m *Manager) mayBeWiped(ctx context.Context, r membership.Report) bool {
 	isNew := r.Revision == 0 || r.Revision < skippedRevisions && time.Duration(r.UptimeSeconds)*time.Second < trialPeriod
 	members, _ := node.StoredMembers(m.self.Store, m.self.Snapshots) // the start reports any damage
 	isMember := func(id, addr string) bool {                         // without -id, a node that has lost its data goes by its address
-		return slices.ContainsFunc(members, func(member raft.Server) bool {
-			return (string(member.ID) == id || id == addr) && string(member.Address) == addr
-		})
+		return slices.ContainsFunc(members, func(s raft.Server) bool { return (string(s.ID) == id || id == addr) && string(s.Address) == addr })
 	}
 	if !isNew || !isMember(r.Node.ID, r.Node.RaftAddr) {
 		return false

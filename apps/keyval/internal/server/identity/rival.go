@@ -24,6 +24,7 @@ func (m *Manager) checkRivals(ctx context.Context, reports []membership.Report) 
 	return nil
 }
 
+// OnRival implements [membership.Keeper.OnRival].
 func (m *Manager) OnRival(r membership.Rival) {
 	if r.Wins {
 		m.host.Fail(m.conflict(r))

@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,7 +52,8 @@ func (m *Manager) contents() string {
 
 // BeginTrial puts a cluster on trial if this node has just founded it alone.
 func (m *Manager) BeginTrial(ctx context.Context) error {
-	if !m.self.Founding || m.cfg.Converts || m.cfg.ForceNewCluster || m.cfg.BootstrapExpect > 1 {
+	empty, alone := !m.cfg.Converts && !m.cfg.ForceNewCluster, m.cfg.BootstrapExpect < 2
+	if onTrial := m.self.Founding && empty && alone; !onTrial {
 		return nil
 	}
 	if !m.Await(ctx, m.node.CaughtUp) {
@@ -114,11 +116,13 @@ func (m *Manager) watchClaims(ctx context.Context) {
 		}
 		asked = c
 		f := m.askCaller(ctx, c)
-		if f == nil || f.ID != "" && f.ID != c.cluster || ctx.Err() != nil || wanted() {
+		confirmed := f != nil && cmp.Or(f.ID, c.cluster) == c.cluster
+		if over := ctx.Err() != nil || wanted(); !confirmed || over {
 			continue
 		}
 		inUse := f.led && f.NodeID == m.self.NodeID // under another id, it may list an earlier node at these addresses
-		if f.ID = c.cluster; inUse || time.Since(t.Began) < trialPeriod || m.contents() == t.Contents {
+		unproven := time.Since(t.Began) < trialPeriod || m.contents() == t.Contents
+		if f.ID = c.cluster; inUse || unproven {
 			m.giveWay(c.peer, f)
 			return
 		}
@@ -173,7 +177,7 @@ func (m *Manager) contested(why string, former *FormerCluster) error {
 			"run keyval rejoin -join ADDR %[2]s with the client address of a node of that cluster, and start again; to keep the new cluster, delete %s"
 		why = fmt.Sprintf(advice, why, shellword.Quote(m.cfg.Dir), shellword.Quote(m.file(ContestedName)))
 	}
-	if m.isUnnamed() || former != nil && !m.mayJoin(former) {
+	if needsID := m.isUnnamed() || former != nil && !m.mayJoin(former); needsID {
 		return cmdline.Usagef("%s", why) // as for unnamedError
 	}
 	return &contestedError{why, former}

@@ -33,7 +33,8 @@ func (k *Keeper) removedBy(err error) bool {
 	own := k.Node.Cluster()
 	alone := len(own.Members) == 1
 	nonmember := !slices.ContainsFunc(own.Members, func(m node.Member) bool { return m.ID == r.node })
-	if k.OnRival == nil || r.cluster == "" || r.cluster == k.Node.Record().ClusterID || !alone && (!k.Recovered || !nonmember) {
+	otherCluster := r.cluster != "" && r.cluster != k.Node.Record().ClusterID
+	if isRival := otherCluster && (alone || k.Recovered && nonmember); !isRival || k.OnRival == nil {
 		k.Node.MarkRemoved()
 		return true
 	}
