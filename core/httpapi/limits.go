@@ -33,7 +33,7 @@ type streamQuota struct {
 	places []ratelimit.Place // one for each operation in flight; they are interchangeable
 }
 
-// Begin implements [opstream.Quota].
+// Begin implements [opstream.API.Begin].
 func (q *streamQuota) Begin() error {
 	place, err := q.from.Begin(ratelimit.Request)
 	if place == (ratelimit.Place{}) && err == nil { // it is not limited
@@ -45,7 +45,7 @@ func (q *streamQuota) Begin() error {
 	return err
 }
 
-// End implements [opstream.Quota].
+// End implements [opstream.API.End].
 func (q *streamQuota) End(count int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -277,7 +277,7 @@ func TestFoldersWhileKeysAreWritten(t *testing.T) {
 	}
 }
 
-// keepingNode is a revisionKeeper whose history has one revision.
+// keepingNode keeps revisions, and has a history of one.
 type keepingNode struct{ stateNode }
 
 func (n keepingNode) KeepRevision(revision uint64) (uint64, error) { return n.state.Keep(revision) }

@@ -410,7 +410,6 @@ func TestBulkQueueSheds(t *testing.T) {
 	}
 }
 
-// lastChange reports a change of the leader that no other follows.
 func TestStreamToLostLeaderEndsAtOnce(t *testing.T) {
 	for change, want := range map[node.LeaderChange]bool{
 		{Leader: "n3", Lost: "n1"}: true,

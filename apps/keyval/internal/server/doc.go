@@ -1,7 +1,7 @@
 // Package server runs a node. [Flags] build its [Config]. [Serve] opens the ports, the data
 // directory, the log store and the transport, ordered so that a mistake costs least, finds the
-// cluster, and closes everything again on shutdown. Listeners, certificates and their checks are in
-// package internal/ports.
+// cluster, and closes everything again on shutdown. Package identity decides whether the node may serve,
+// and as which member. Listeners, certificates and their checks are in package ports.
 //
 // # Graceful shutdown
 //
