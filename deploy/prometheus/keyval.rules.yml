@@ -89,15 +89,18 @@ groups:
           description: "{{ $labels.instance }} found that members differ at the same log entry."
           runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalstatediffers
 
-      # A node's target is down, or has disappeared (as with a deleted pod) while the node is
-      # still a member. Or the leader misses a member that this Prometheus has never seen.
+      # A node's target is down. Or the node is still a member, but its target has disappeared (as with a
+      # deleted pod) or answers without it (as a program that embeds it can). Or the leader misses a member
+      # that this Prometheus has never seen.
       - alert: KeyvalNodeDown
         expr: |
           up{job=~"keyval.*"} == 0
             or up == 0 and on (job, instance, namespace, pod) instance:keyval_node_info:known
             or group by (job, namespace, pod, cluster, exported_cluster, member) (instance:keyval_node_info:known)
               and on (cluster, exported_cluster, member) keyval_member * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present
-              unless on (cluster, exported_cluster, member) (instance:keyval_node_info:known and on (job, instance, namespace, pod) up)
+              unless on (cluster, exported_cluster, member) (
+                instance:keyval_node_info:present or instance:keyval_node_info:known and on (job, instance, namespace, pod) up == 0
+              )
               unless on (job, namespace, pod) up{job=~"keyval.*", pod!=""} == 0
             or group by (cluster, exported_cluster, member) (
               (keyval_member_silence_seconds > 5) * on (job, instance) group_left (cluster, exported_cluster) instance:keyval_node_info:present

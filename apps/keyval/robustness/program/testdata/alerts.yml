@@ -265,3 +265,28 @@ tests:
               summary: The continuous backup of a keyval cluster is not verified
               description: "The archive /a has failed its last verification, or has had none for a week."
               runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalarchiveunverified
+
+  # Programs that embed nodes keep answering. The node b has stopped, and c was removed.
+  - name: an embedded node has stopped
+    interval: 1m
+    input_series:
+      - {series: 'up{job="shop", instance="a:1"}', values: "1x20"}
+      - {series: 'up{job="shop", instance="b:1"}', values: "1x20"}
+      - {series: 'up{job="shop", instance="c:1"}', values: "1x20"}
+      - {series: 'keyval_node_info{job="shop", instance="a:1", cluster="c", node="a"}', values: "1x20"}
+      - {series: 'keyval_node_info{job="shop", instance="b:1", cluster="c", node="b"}', values: "1x5 stale _x6 1x7"}
+      - {series: 'keyval_node_info{job="shop", instance="c:1", cluster="c", node="c"}', values: "1x5 stale"}
+      - {series: 'keyval_member{job="shop", instance="a:1", member="a", role="leader"}', values: "1x20"}
+      - {series: 'keyval_member{job="shop", instance="a:1", member="b", role="voter"}', values: "1x20"}
+      - {series: 'keyval_member{job="shop", instance="a:1", member="c", role="voter"}', values: "1x5 stale"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: KeyvalNodeDown}
+      - eval_time: 10m
+        alertname: KeyvalNodeDown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, cluster: c, member: b}
+            exp_annotations:
+              summary: A keyval node does not answer
+              description: b cannot be scraped.
+              runbook_url: https://github.com/forkbikash/keyval/blob/main/docs/alerts.md#keyvalnodedown
+      - {eval_time: 16m, alertname: KeyvalNodeDown}
