@@ -22,8 +22,8 @@ import (
 	"github.com/forkbikash/keyval/transport/tcp"
 )
 
-// Config describes a node. It needs Dir or InMemory; the other fields have defaults. Messages name
-// keyval's flag for a field, which is given in parentheses.
+// Config describes a node. It needs Dir or InMemory; the other fields have defaults. Messages name a field by
+// keyval's flag, given in parentheses.
 type Config struct {
 	Dir      string // the data directory, which is created if needed
 	InMemory bool   // keep nothing once the node stops (-inmem)
@@ -56,7 +56,6 @@ type Config struct {
 	Flags []string
 	// Metrics, from keyvalmetrics.New, gives the node all of keyval's metrics.
 	Metrics Metrics
-
 	// Logger gets the node's messages, and must not block. By default, warnings and errors go to [slog.Default].
 	Logger *slog.Logger
 }

@@ -1,12 +1,11 @@
-// Package embedded runs a keyval node inside a Go program.
+// Package embedded runs a keyval node inside a Go program. Package keyvalmetrics adds its metrics, and package
+// keyvaltest starts nodes for tests.
 //
-// It is the same node as the keyval program's. That program's commands work on it, and can take its data
-// directory over. It serves the HTTP API and the web page, but not etcd's API.
+// It is the same node as the keyval program's, without etcd's API. That program's commands work on it, and can
+// take its data directory over.
 //
 // The node reads no environment variable and changes no setting of the process, so a process can run several.
 // If it cannot write to its disk, the node stops, and the program goes on: see [Node.Done].
-//
-// Package keyvalmetrics adds the metrics. For tests, use package keyvaltest.
 package embedded
 
 import (
@@ -28,7 +27,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 )
 
-// Errors for [errors.Is]. Those of the system, such as syscall.EADDRINUSE, are wrapped too.
+// Errors for [errors.Is], which also finds those such as syscall.EADDRINUSE.
 var (
 	ErrConfig   = errors.New("invalid configuration")
 	ErrDirInUse = datadir.ErrInUse // another node has the data directory
@@ -47,10 +46,9 @@ type Node struct {
 	err  error // set before done is closed
 }
 
-// Start starts a node, which runs until it is closed. ctx limits only the start. After an error, nothing runs.
-//
-// Start returns every error that it can find without another node. A node that is alone then serves. One that
-// needs others does not wait for them, so they can start next. Its client's calls wait, as does [Node.Ready].
+// Start starts a node, which runs until it is closed. ctx limits only the start. Start returns every error that
+// it can find without another node, and nothing runs then. A node that is alone serves at once. Start does not
+// wait for other nodes; the client's calls and [Node.Ready] do.
 func Start(ctx context.Context, c Config) (*Node, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, describe(err)
@@ -144,7 +142,7 @@ func describe(err error) error {
 // [Config.User] without a password, since the program can read the data directory anyway.
 func (n *Node) Client() *client.Client { return n.client }
 
-// Addr returns the HTTP address of the node, for other clients and for [Config.Join].
+// Addr returns the node's HTTP address, for other clients and [Config.Join].
 func (n *Node) Addr() string { return n.addr }
 
 // Ready waits until the node is a member, has a leader and has caught up. If ctx ends first, the error says
@@ -180,7 +178,7 @@ func (n *Node) Err() error {
 }
 
 // Close hands over the leadership, finishes the requests in progress, and stops the node. It returns the
-// error of a node that has failed, now or earlier.
+// node's failure, now or earlier, if any.
 func (n *Node) Close() error {
 	n.stop()
 	<-n.done
