@@ -65,7 +65,7 @@ func (c *call) repeatable() bool { return c.reads() || c.idempotent || c.key != 
 // needs a cluster that counts its responses: one that does not may have forgotten the key.
 func (c *call) settledBy(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || e.Code != codePreconditionFailed {
+	if !ok || e.Code != api.CodePreconditionFailed {
 		return false
 	}
 	return c.session != "" || c.key != "" && e.counted
@@ -399,9 +399,6 @@ func unmarshal(body []byte, into any) error {
 	return nil
 }
 
-// codeBusy is what an overloaded node answers.
-const codeBusy = "busy"
-
 // requestedDelay returns how long r must wait after a failure because of Retry-After. Only the
 // leader serves writes, but reads can go to any node that is not being skipped.
 func (c *Client) requestedDelay(r *call, failure error) time.Duration {
@@ -417,7 +414,7 @@ func (c *Client) requestedDelay(r *call, failure error) time.Duration {
 		return 0
 	}
 	// Other causes, such as an election, can end at any moment, and retrying is cheap.
-	if refused.Code != codeBusy && refused.Code != "" {
+	if refused.Code != api.CodeBusy && refused.Code != "" {
 		return 0
 	}
 	return refused.RetryAfter + rand.N(refused.RetryAfter) // jitter

@@ -79,28 +79,25 @@ type Error struct {
 	counted   bool // it has the header api.HeaderAnswered
 }
 
-// codePreconditionFailed means that a [Condition] did not hold.
-const codePreconditionFailed = "precondition_failed"
-
 func (e *Error) Error() string { return "keyval: " + e.Detail }
 
 // Is implements the matching of [errors.Is].
 func (e *Error) Is(target error) bool {
 	switch target {
 	case ErrNotFound:
-		return e.Code == "key_not_found"
+		return e.Code == api.CodeKeyNotFound
 	case ErrConflict:
-		return e.Code == codePreconditionFailed || e.Code == "changed"
+		return e.Code == api.CodePreconditionFailed || e.Code == api.CodeChanged
 	case ErrHistoryIncomplete:
-		return e.Code == "history_incomplete" || e.Code == "discarded_by_restore"
+		return e.Code == api.CodeHistoryIncomplete || e.Code == api.CodeDiscardedByRestore
 	case ErrBeforeHistory:
-		return e.Code == "before_history"
+		return e.Code == api.CodeBeforeHistory
 	case ErrCompacted:
-		return e.Code == "compacted"
+		return e.Code == api.CodeCompacted
 	case ErrLogGone:
-		return e.Code == "log_gone"
+		return e.Code == api.CodeLogGone
 	case ErrLeaseNotFound:
-		return e.Code == "lease_not_found"
+		return e.Code == api.CodeLeaseNotFound
 	case ErrUnauthorized:
 		return e.Status == http.StatusUnauthorized
 	case ErrForbidden:

@@ -80,11 +80,6 @@ func (c *Client) resetState(k *clusterState, seen uint64) {
 	k.end(fmt.Errorf("%w: %w", ErrLeaseLost, ErrReplaced))
 }
 
-const (
-	codeOtherCluster       = "other_cluster"
-	codeRevisionNotReached = "revision_not_reached"
-)
-
 // replacedError wraps the reason why the client's cluster state is invalid.
 type replacedError struct{ error }
 
@@ -96,7 +91,7 @@ func (e replacedError) Unwrap() error { return e.error }
 // otherCluster returns the error that a node gives to a request for another cluster.
 func otherCluster(e *endpoint, is, want string) error {
 	return &Error{Problem: api.Problem{
-		Status: http.StatusMisdirectedRequest, Code: codeOtherCluster,
+		Status: http.StatusMisdirectedRequest, Code: api.CodeOtherCluster,
 		Detail: fmt.Sprintf("%s belongs to cluster %s now, and not to %s as before", e.url, is, want),
 	}}
 }
@@ -116,11 +111,11 @@ func (c *Client) checkReplaced(ctx context.Context, r *call, failure error) erro
 	answered := errors.As(failure, &refused)
 	var newest uint64
 	switch {
-	case answered && refused.Code == codeOtherCluster:
+	case answered && refused.Code == api.CodeOtherCluster:
 		return c.compareClusters(ctx, r.state, failure)
 	case answered && refused.NewestRevision != nil:
 		newest = *refused.NewestRevision
-	case r.minRevision > 0 && (answered && refused.Code == codeRevisionNotReached || errors.Is(failure, context.DeadlineExceeded)):
+	case r.minRevision > 0 && (answered && refused.Code == api.CodeRevisionNotReached || errors.Is(failure, context.DeadlineExceeded)):
 		// An older node waits for a revision that the cluster may not have. A linearizable
 		// read is at least as new as any earlier response.
 		ctx, cancel := context.WithTimeout(ctx, findTimeout)

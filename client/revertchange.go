@@ -86,7 +86,7 @@ func problem(status int, code, format string, args ...any) *Error {
 }
 
 func (v *changeReverter) errUnknownKeys() error {
-	return problem(http.StatusGone, "history_incomplete", "the history no longer tells all keys of revision %d", v.revision)
+	return problem(http.StatusGone, api.CodeHistoryIncomplete, "the history no longer tells all keys of revision %d", v.revision)
 }
 
 // readRecent returns the changes of a revision that is in the recent history.
@@ -96,7 +96,7 @@ func (v *changeReverter) readRecent(ctx context.Context, r Range) (all []api.Dif
 		case err != nil:
 			return nil, err
 		case page.Revision != v.revision:
-			return nil, problem(http.StatusBadRequest, "future_revision", "revision %d does not exist yet", v.revision)
+			return nil, problem(http.StatusBadRequest, api.CodeFutureRevision, "revision %d does not exist yet", v.revision)
 		case page.Incomplete || slices.ContainsFunc(page.Items, func(d api.Difference) bool { return d.Unknown }):
 			return nil, v.errUnknownKeys()
 		}
@@ -173,7 +173,7 @@ func (v *changeReverter) checkLacksOnlyLeased(ctx context.Context, r Range, at u
 	if errors.Is(err, ErrHistoryIncomplete) {
 		return v.errUnknownKeys()
 	}
-	if refused, ok := errors.AsType[*Error](err); ok && (refused.Status == http.StatusInsufficientStorage || refused.Code == "value_too_large") {
+	if refused, ok := errors.AsType[*Error](err); ok && (refused.Status == http.StatusInsufficientStorage || refused.Code == api.CodeValueTooLarge) {
 		return nil // it has found all keys, and only some of them are to be written
 	}
 	return err
@@ -248,7 +248,7 @@ func (v *changeReverter) laterChanges(ctx context.Context, keys []string) (later
 			case err != nil:
 				return nil, err
 			case len(page.Restores) > 0:
-				return nil, problem(http.StatusConflict, "changed", "the cluster was restored or recovered at revision %d", page.Restores[0].Revision)
+				return nil, problem(http.StatusConflict, api.CodeChanged, "the cluster was restored or recovered at revision %d", page.Restores[0].Revision)
 			case len(page.Changes) > 0 && page.Changes[0].Revision > v.revision:
 				later = append(later, page.Changes[0])
 			}
@@ -302,15 +302,15 @@ func (v *changeReverter) checkFits(ctx context.Context, txn *Txn) error {
 	}
 	for _, d := range v.Keys {
 		if d.Before != nil && (uint64(len(d.Key)) > *limits.MaxKeyBytes || uint64(len(d.Before.Value)) > *limits.MaxValueBytes) {
-			return problem(http.StatusRequestEntityTooLarge, "value_too_large", "the key %q or its earlier value is too large", d.Key)
+			return problem(http.StatusRequestEntityTooLarge, api.CodeValueTooLarge, "the key %q or its earlier value is too large", d.Key)
 		}
 	}
 	if uint64(len(v.Keys)) > *limits.MaxOperations {
-		return problem(http.StatusRequestEntityTooLarge, "too_many_operations", "revision %d changed more than max_operations keys", v.revision)
+		return problem(http.StatusRequestEntityTooLarge, api.CodeTooManyOperations, "revision %d changed more than max_operations keys", v.revision)
 	}
 	body, err := json.Marshal(txn.request)
 	if len(v.Keys) > 1 && len(body) > maxTxnBytes {
-		return problem(http.StatusRequestEntityTooLarge, "body_too_large", "the keys of revision %d do not fit into one transaction", v.revision)
+		return problem(http.StatusRequestEntityTooLarge, api.CodeBodyTooLarge, "the keys of revision %d do not fit into one transaction", v.revision)
 	}
 	return err
 }
@@ -327,7 +327,7 @@ func (v *changeReverter) checkUnchanged(ctx context.Context) error {
 		return err
 	}
 	v.Later = later[:min(len(later), laterKeys)]
-	conflict := problem(http.StatusConflict, "changed", "the key %q was changed again at revision %d", later[0].Key, later[0].Revision)
+	conflict := problem(http.StatusConflict, api.CodeChanged, "the key %q was changed again at revision %d", later[0].Key, later[0].Revision)
 	conflict.Count = len(later)
 	return conflict
 }
@@ -343,7 +343,7 @@ func (v *changeReverter) commit(ctx context.Context, txn *Txn) (revision uint64,
 	}
 	done, err := txn.Commit(ctx)
 	if err == nil && !done.Succeeded {
-		return 0, problem(http.StatusConflict, "changed", "a key of revision %d was changed again", v.revision)
+		return 0, problem(http.StatusConflict, api.CodeChanged, "a key of revision %d was changed again", v.revision)
 	}
 	return done.Revision, err
 }

@@ -152,13 +152,13 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 // of the write was applied.
 func isForgotten(err error) bool {
 	var answered *Error
-	return errors.As(err, &answered) && answered.Code == "idempotency_key_expired"
+	return errors.As(err, &answered) && answered.Code == api.CodeIdempotencyKeyExpired
 }
 
 // lacksSession reports whether err means that the cluster does not know the write's session.
 func lacksSession(err error) bool {
 	var answered *Error
-	return errors.As(err, &answered) && answered.Code == "session_not_found"
+	return errors.As(err, &answered) && answered.Code == api.CodeSessionNotFound
 }
 
 // maxUnacknowledged is less than the number of responses the cluster keeps per session.

@@ -70,12 +70,13 @@ func TestImportsNoEngine(t *testing.T) {
 	}
 }
 
-// Of keyval's other modules, core knows the wire types, where HTTP is, and the contract, the
+// Of keyval's other modules, core knows the wire types, where HTTP or an error's code is, and the contract, the
 // guard and the checksums of transports.
 func TestImportsOfKeyval(t *testing.T) {
 	const api = keyval + "client/api"
 	known := map[string][]string{
-		keyval + "core/node":                      {keyval + "rafttransport"},
+		keyval + "core/node":                      {api, keyval + "rafttransport"},
+		keyval + "core/node/internal/members":     {api},
 		keyval + "core/httpapi":                   {api},
 		keyval + "core/leaderlink":                {api},
 		keyval + "core/service":                   {api},

@@ -322,7 +322,7 @@ type Problem struct {
 	Title  string `json:"title"`
 	Status int    `json:"status"`
 	Detail string `json:"detail,omitempty"`
-	// Code is stable and meant for programs.
+	// Code is stable and meant for programs. It is one of the constants such as [CodeKeyNotFound].
 	Code string `json:"code"`
 	// Outcome is "unknown" if a write may have been applied or may still be.
 	Outcome string `json:"outcome,omitempty"`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -89,7 +90,7 @@ func (m memory) admitAnswer(w *response, c *commandpb.Command, result *fsm.Resul
 // withheld returns the result for errWithheld. Its status makes followers of all releases look in their logs.
 func withheld() *mux.Result {
 	f := failure{
-		status: http.StatusGatewayTimeout, code: codeOutcomeUnknown, outcome: outcomeUnknown,
+		status: http.StatusGatewayTimeout, code: api.CodeOutcomeUnknown, outcome: outcomeUnknown,
 		detail: errWithheld.Error() + ", and the node that you asked has yet to apply it: check the keys instead of sending it again",
 	}
 	body, _ := json.Marshal(f.problem()) // a problem can always be encoded

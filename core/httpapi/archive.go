@@ -15,9 +15,6 @@ import (
 )
 
 const (
-	codeInvalidArchive  = "invalid_archive"   // 400: the report about an archive is invalid, or the cluster monitors too many
-	codeArchiveNotFound = "archive_not_found" // 404: no archiver has reported that archive
-
 	pathArchives = "/archives"
 
 	// maxArchiveText limits the name and the errors in a report, in bytes.
@@ -42,7 +39,7 @@ func parseArchiveName(r *http.Request, _ string) (string, error) {
 
 func checkArchiveName(name string) error {
 	if name == "" || name != printable(name) {
-		return badRequest(codeInvalidArchive, "an archive needs a name of at most %d bytes of printable text: use its directory, or its URL without credentials", maxArchiveText)
+		return badRequest(api.CodeInvalidArchive, "an archive needs a name of at most %d bytes of printable text: use its directory, or its URL without credentials", maxArchiveText)
 	}
 	return nil
 }
@@ -61,8 +58,8 @@ func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byt
 	const example = `{"name":"s3://backups/prod","keep_seconds":604800,"to":"2027-01-01T17:42:00Z"}`
 	var a api.Archive
 	if err := decodeObject(body, &a, example); err != nil {
-		if f, ok := errors.AsType[*failure](err); ok && f.code == codeInvalidPermission { // a malformed time
-			f.code = codeInvalidArchive
+		if f, ok := errors.AsType[*failure](err); ok && f.code == api.CodeInvalidPermission { // a malformed time
+			f.code = api.CodeInvalidArchive
 		}
 		return proposal{}, err
 	}
@@ -72,7 +69,7 @@ func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byt
 	fromArchiver := a.KeepSeconds > 0 && a.Verified.IsZero() && a.VerifyError == ""
 	fromVerification := toMillis(a.Verified) > 0 && a == api.Archive{Name: a.Name, Verified: a.Verified, VerifyError: a.VerifyError}
 	if !fromArchiver && !fromVerification {
-		return proposal{}, badRequest(codeInvalidArchive, "a report has either keep_seconds and the archiver's other fields, or verified and verify_error: send a JSON object such as %s", example)
+		return proposal{}, badRequest(api.CodeInvalidArchive, "a report has either keep_seconds and the archiver's other fields, or verified and verify_error: send a JSON object such as %s", example)
 	}
 	var earlier *commandpb.EarlierCluster
 	if e := a.Earlier; e.ClusterID != "" {

@@ -144,7 +144,7 @@ func TestPasswordGuessesAreThrottled(t *testing.T) {
 			synctest.Wait()
 		}
 		w := try("right") // the cache must not distinguish it from a guess
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, codeTooManyAttempts)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, api.CodeTooManyAttempts)
 		if w.Header().Get("Retry-After") == "" {
 			t.Error("Retry-After is missing")
 		}

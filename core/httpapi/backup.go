@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
@@ -19,7 +20,7 @@ const pathBackup = "/backup"
 func parseGetBackup(r *http.Request, arg string) (string, node.ReadOptions, error) {
 	o, err := parseReadOptions(r.URL.RawQuery, node.ReadLinearizable)
 	if err == nil && o.Consistency != node.ReadLinearizable && o.Consistency != node.ReadStale {
-		err = badRequest(codeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
+		err = badRequest(api.CodeUnsupportedConsistency, "the consistency of a backup must be linearizable or stale: the node that receives the request creates it")
 	}
 	o.Backup = true
 	return arg, o, err

@@ -84,11 +84,11 @@ func TestBackupAndRestore(t *testing.T) {
 		t.Errorf("there is %s", got)
 	}
 	for _, c := range []struct{ method, target, body, code string }{
-		{"GET", "/backup?consistency=leader", "", codeUnsupportedConsistency},
-		{"PUT", "/restore/0?offset=0", "x", codeInvalidParameter},
-		{"PUT", "/restore/1", "x", codeInvalidParameter},
-		{"PUT", "/restore/1?offset=0", "", codeUnreadableBody},
-		{"POST", "/restore/1", `{"sise":1}`, codeUnknownField},
+		{"GET", "/backup?consistency=leader", "", api.CodeUnsupportedConsistency},
+		{"PUT", "/restore/0?offset=0", "x", api.CodeInvalidParameter},
+		{"PUT", "/restore/1", "x", api.CodeInvalidParameter},
+		{"PUT", "/restore/1?offset=0", "", api.CodeUnreadableBody},
+		{"POST", "/restore/1", `{"sise":1}`, api.CodeUnknownField},
 	} {
 		if got := ask(c.method, c.target, c.body, 400); !strings.Contains(got, c.code) {
 			t.Errorf("%s %s: %s, want %s", c.method, c.target, got, c.code)
@@ -144,12 +144,12 @@ func TestReadOfRevisionTheClusterLacks(t *testing.T) {
 		status               int
 		code                 string
 	}{
-		{"a read", "/key/a?min_revision=7", "", http.StatusServiceUnavailable, codeRevisionNotReached},
-		{"a linearizable read", "/key/a?min_revision=7&consistency=linearizable", "", http.StatusServiceUnavailable, codeRevisionNotReached},
-		{"a read of the leader", "/keys?min_revision=7&consistency=leader", "", http.StatusServiceUnavailable, codeRevisionNotReached},
-		{"a watch", "/watch?prefix=&since=7", "", http.StatusGone, codeCompacted},
-		{"a poll", "/watch?prefix=&since=7&wait=1m", "", http.StatusGone, codeCompacted},
-		{"a watch that goes on", "/watch?prefix=", headerLastEventID + ": 7.1", http.StatusGone, codeCompacted},
+		{"a read", "/key/a?min_revision=7", "", http.StatusServiceUnavailable, api.CodeRevisionNotReached},
+		{"a linearizable read", "/key/a?min_revision=7&consistency=linearizable", "", http.StatusServiceUnavailable, api.CodeRevisionNotReached},
+		{"a read of the leader", "/keys?min_revision=7&consistency=leader", "", http.StatusServiceUnavailable, api.CodeRevisionNotReached},
+		{"a watch", "/watch?prefix=&since=7", "", http.StatusGone, api.CodeCompacted},
+		{"a poll", "/watch?prefix=&since=7&wait=1m", "", http.StatusGone, api.CodeCompacted},
+		{"a watch that goes on", "/watch?prefix=", headerLastEventID + ": 7.1", http.StatusGone, api.CodeCompacted},
 	} {
 		for _, failures := range []int{0, 3} {
 			if failures > 0 && strings.Contains(c.target, "linearizable") {
@@ -206,7 +206,7 @@ func TestRequestForAnotherCluster(t *testing.T) {
 		{http.MethodGet, "/watch?prefix=a", ""},
 	} {
 		w := send(h, c.method, c.target, api.HeaderCluster+": c0", c.body)
-		p := wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusMisdirectedRequest, codeOtherCluster)
+		p := wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusMisdirectedRequest, api.CodeOtherCluster)
 		if w.Header().Get(api.HeaderCluster) != "c1" || p.Outcome != "" {
 			t.Errorf("%s %s: got %s of cluster %s", c.method, c.target, w.Body, w.Header().Get(api.HeaderCluster))
 		}

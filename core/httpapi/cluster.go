@@ -240,7 +240,7 @@ func parseSwitch(query, name string) (on bool, err error) {
 	for i, v := range values[name] {
 		parsed, err := strconv.ParseBool(v)
 		if err != nil || i > 0 {
-			return false, badRequest(codeInvalidParameter, "%s must be true or false, and given only once", name)
+			return false, badRequest(api.CodeInvalidParameter, "%s must be true or false, and given only once", name)
 		}
 		on = parsed
 	}
@@ -252,7 +252,7 @@ func parseSwitch(query, name string) (on bool, err error) {
 func decodeJoin(body []byte) (node.JoinRequest, error) {
 	var j api.JoinRequest
 	if len(bytes.TrimSpace(body)) == 0 {
-		return node.JoinRequest{}, badRequest(codeMalformedJSON, "the body is empty: %s", joinExample)
+		return node.JoinRequest{}, badRequest(api.CodeMalformedJSON, "the body is empty: %s", joinExample)
 	}
 	if err := checkJSON(body); err != nil {
 		return node.JoinRequest{}, err
@@ -292,11 +292,11 @@ func joinSyntax(err error) error {
 	var wrongType *json.UnmarshalTypeError
 	switch {
 	case errors.As(err, &wrongType):
-		return badRequest(codeInvalidType, "%s cannot be a JSON %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, joinExample)
+		return badRequest(api.CodeInvalidType, "%s cannot be a JSON %s: %s", cmp.Or(wrongType.Field, "the body"), wrongType.Value, joinExample)
 	case strings.Contains(err.Error(), "unknown field"):
-		return badRequest(codeUnknownField, "%s: this version does not support it; is this node older than the joining node?", strings.TrimPrefix(err.Error(), "json: "))
+		return badRequest(api.CodeUnknownField, "%s: this version does not support it; is this node older than the joining node?", strings.TrimPrefix(err.Error(), "json: "))
 	}
-	return badRequest(codeMalformedJSON, "the body is not JSON (%v): %s", err, joinExample)
+	return badRequest(api.CodeMalformedJSON, "the body is not JSON (%v): %s", err, joinExample)
 }
 
 func checkJoin(j api.JoinRequest) error {
@@ -344,7 +344,7 @@ func checkJoin(j api.JoinRequest) error {
 }
 
 func invalidJoin(format string, a ...any) error {
-	return badRequest(string(node.RefusedInvalid), "%s", fmt.Sprintf(format, a...))
+	return badRequest(api.RefusedInvalid, "%s", fmt.Sprintf(format, a...))
 }
 
 // CheckID checks that a node id is safe to use in a URL, a shell word and a file name. It applies
@@ -373,7 +373,7 @@ func (h *Handler) patchMember(w *response, r *http.Request, id string, body []by
 		return proposal{}, err
 	}
 	if (req.Drained == nil) == (req.Votes == nil) {
-		return proposal{}, badRequest(codeMissingField, `exactly one of drained and votes is required: send a JSON object such as {"drained":true} or {"votes":false}`)
+		return proposal{}, badRequest(api.CodeMissingField, `exactly one of drained and votes is required: send a JSON object such as {"drained":true} or {"votes":false}`)
 	}
 	return proposal{
 		run: func(ctx context.Context) error {

@@ -117,40 +117,40 @@ func TestJoinRefuses(t *testing.T) {
 		status int
 		code   string
 	}{
-		"empty":             {``, 400, codeMalformedJSON},
-		"malformed":         {`{"id"`, 400, codeMalformedJSON},
-		"trailing":          {`{"id":"a","addr":"b"} {}`, 400, codeMalformedJSON},
-		"trailing brace":    {`{"id":"a","addr":"b"}}`, 400, codeMalformedJSON},
-		"invalid UTF-8":     {"{\"id\":\"\xff\",\"addr\":\"b\"}", 400, codeMalformedJSON},
-		"half a pair":       {`{"id":"a","addr":"\ud83d"}`, 400, codeMalformedJSON},
-		"a field twice":     {`{"id":"a","addr":"b","addr":"c"}`, 400, codeDuplicateField},
-		"wrong type":        {`{"id":1,"addr":"b"}`, 400, codeInvalidType},
-		"array":             {`[]`, 400, codeInvalidType},
-		"version too large": {`{"id":"a","addr":"b","command_version":4294967296}`, 400, codeInvalidType},
-		"unknown field":     {`{"id":"a","addr":"b","role":"voter"}`, 400, codeUnknownField},
-		"null":              {`null`, 400, string(node.RefusedInvalid)},
-		"no id":             {`{"addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"bad etcd id":       {`{"id":"a","addr":"b","etcd_id":"x"}`, 400, string(node.RefusedInvalid)},
-		"line break in URL": {`{"id":"a","addr":"b","client_urls":"http://a\n"}`, 400, string(node.RefusedInvalid)},
-		"no addr":           {`{"id":"a"}`, 400, string(node.RefusedInvalid)},
-		"long id":           {`{"id":"` + long + `","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"longer than -id":   {`{"id":"` + long[:129] + `","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"id with a slash":   {`{"id":"a/b","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"id of dots":        {`{"id":"..","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"id with a dash":    {`{"id":"-force","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"id beyond ASCII":   {`{"id":"knoten\u00e4","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"long log store":    {`{"id":"a","addr":"b","log_store":"` + long + `"}`, 400, string(node.RefusedInvalid)},
-		"newline in id":     {`{"id":"a\nb","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"space around":      {`{"id":" a","addr":"b"}`, 400, string(node.RefusedInvalid)},
-		"http without host": {`{"id":"a","addr":"b","http_addr":":11000"}`, 400, string(node.RefusedInvalid)},
-		"http without port": {`{"id":"a","addr":"b","http_addr":"host"}`, 400, string(node.RefusedInvalid)},
-		"http with a zone":  {`{"id":"a","addr":"b","http_addr":"[fe80::1%eth0]:1"}`, 400, string(node.RefusedInvalid)},
-		"http with a %":     {`{"id":"a","addr":"b","http_addr":"10.0.0.1%eth0:1"}`, 400, string(node.RefusedInvalid)},
-		"Raft with a zone":  {`{"id":"a","addr":"[fe80::1%eth0]:1"}`, 400, string(node.RefusedInvalid)},
-		"http port 0":       {`{"id":"a","addr":"b","http_addr":"host:0"}`, 400, string(node.RefusedInvalid)},
-		"http with a path":  {`{"id":"a","addr":"b","http_addr":"host/x:80"}`, 400, string(node.RefusedInvalid)},
-		"incarnation":       {`{"id":"a","addr":"b","incarnation":"-1"}`, 400, string(node.RefusedInvalid)},
-		"too large":         {`{"id":"` + strings.Repeat("x", 5<<20) + `"}`, 413, codeBodyTooLarge},
+		"empty":             {``, 400, api.CodeMalformedJSON},
+		"malformed":         {`{"id"`, 400, api.CodeMalformedJSON},
+		"trailing":          {`{"id":"a","addr":"b"} {}`, 400, api.CodeMalformedJSON},
+		"trailing brace":    {`{"id":"a","addr":"b"}}`, 400, api.CodeMalformedJSON},
+		"invalid UTF-8":     {"{\"id\":\"\xff\",\"addr\":\"b\"}", 400, api.CodeMalformedJSON},
+		"half a pair":       {`{"id":"a","addr":"\ud83d"}`, 400, api.CodeMalformedJSON},
+		"a field twice":     {`{"id":"a","addr":"b","addr":"c"}`, 400, api.CodeDuplicateField},
+		"wrong type":        {`{"id":1,"addr":"b"}`, 400, api.CodeInvalidType},
+		"array":             {`[]`, 400, api.CodeInvalidType},
+		"version too large": {`{"id":"a","addr":"b","command_version":4294967296}`, 400, api.CodeInvalidType},
+		"unknown field":     {`{"id":"a","addr":"b","role":"voter"}`, 400, api.CodeUnknownField},
+		"null":              {`null`, 400, api.RefusedInvalid},
+		"no id":             {`{"addr":"b"}`, 400, api.RefusedInvalid},
+		"bad etcd id":       {`{"id":"a","addr":"b","etcd_id":"x"}`, 400, api.RefusedInvalid},
+		"line break in URL": {`{"id":"a","addr":"b","client_urls":"http://a\n"}`, 400, api.RefusedInvalid},
+		"no addr":           {`{"id":"a"}`, 400, api.RefusedInvalid},
+		"long id":           {`{"id":"` + long + `","addr":"b"}`, 400, api.RefusedInvalid},
+		"longer than -id":   {`{"id":"` + long[:129] + `","addr":"b"}`, 400, api.RefusedInvalid},
+		"id with a slash":   {`{"id":"a/b","addr":"b"}`, 400, api.RefusedInvalid},
+		"id of dots":        {`{"id":"..","addr":"b"}`, 400, api.RefusedInvalid},
+		"id with a dash":    {`{"id":"-force","addr":"b"}`, 400, api.RefusedInvalid},
+		"id beyond ASCII":   {`{"id":"knoten\u00e4","addr":"b"}`, 400, api.RefusedInvalid},
+		"long log store":    {`{"id":"a","addr":"b","log_store":"` + long + `"}`, 400, api.RefusedInvalid},
+		"newline in id":     {`{"id":"a\nb","addr":"b"}`, 400, api.RefusedInvalid},
+		"space around":      {`{"id":" a","addr":"b"}`, 400, api.RefusedInvalid},
+		"http without host": {`{"id":"a","addr":"b","http_addr":":11000"}`, 400, api.RefusedInvalid},
+		"http without port": {`{"id":"a","addr":"b","http_addr":"host"}`, 400, api.RefusedInvalid},
+		"http with a zone":  {`{"id":"a","addr":"b","http_addr":"[fe80::1%eth0]:1"}`, 400, api.RefusedInvalid},
+		"http with a %":     {`{"id":"a","addr":"b","http_addr":"10.0.0.1%eth0:1"}`, 400, api.RefusedInvalid},
+		"Raft with a zone":  {`{"id":"a","addr":"[fe80::1%eth0]:1"}`, 400, api.RefusedInvalid},
+		"http port 0":       {`{"id":"a","addr":"b","http_addr":"host:0"}`, 400, api.RefusedInvalid},
+		"http with a path":  {`{"id":"a","addr":"b","http_addr":"host/x:80"}`, 400, api.RefusedInvalid},
+		"incarnation":       {`{"id":"a","addr":"b","incarnation":"-1"}`, 400, api.RefusedInvalid},
+		"too large":         {`{"id":"` + strings.Repeat("x", 5<<20) + `"}`, 413, api.CodeBodyTooLarge},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newFake("n1")
@@ -164,11 +164,11 @@ func TestJoinRefuses(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	for code, status := range map[node.RefusalCode]int{
-		node.RefusedInvalid: 400, node.RefusedIDClash: 409, node.RefusedAddressClash: 409, node.RefusedOtherCluster: 409,
-		node.RefusedUnreachable: 422, node.RefusedRemoved: 410, node.RefusedTooOld: 409,
-		node.RefusedNotMember: 404, node.RefusedQuorum: 409, node.RefusedLastVoter: 409,
-		node.RefusedDrained: 409, node.RefusedBehind: 409,
+	for code, status := range map[string]int{
+		api.RefusedInvalid: 400, api.RefusedIDClash: 409, api.RefusedAddressClash: 409, api.RefusedOtherCluster: 409,
+		api.RefusedUnreachable: 422, api.RefusedRemoved: 410, api.RefusedTooOld: 409,
+		api.RefusedNotMember: 404, api.RefusedQuorum: 409, api.RefusedLastVoter: 409,
+		api.RefusedDrained: 409, api.RefusedBehind: 409,
 	} {
 		n := newFake("n1")
 		refusal := fmt.Errorf("asked: %w", &node.Refusal{Code: code, Detail: "because"})
@@ -199,7 +199,7 @@ func TestRemove(t *testing.T) {
 	if fmt.Sprint(forced) != "[false true false false]" || leader.removals[3] != "10.0.0.3:12000/x" || len(follower.removals) != 0 {
 		t.Errorf("the leader removed %v, forced %v", leader.removals, forced)
 	}
-	for query, code := range map[string]string{"force=yes": codeInvalidParameter, "force": codeInvalidParameter, "force=true&force=false": codeInvalidParameter, "forced=true": codeUnsupportedParameter} {
+	for query, code := range map[string]string{"force=yes": api.CodeInvalidParameter, "force": api.CodeInvalidParameter, "force=true&force=false": api.CodeInvalidParameter, "forced=true": api.CodeUnsupportedParameter} {
 		resp, body := callServer(t, "DELETE", url+"/cluster/n3?"+query, "")
 		wantProblem(t, resp.StatusCode, resp.Header, body, 400, code)
 	}
@@ -334,8 +334,8 @@ func TestChangeMembersRefuses(t *testing.T) {
 	n := newFake("n1")
 	h := New(n, Options{})
 	for body, code := range map[string]string{
-		``: codeMalformedJSON, `{`: codeMalformedJSON, `[]`: codeInvalidType, `{"drained":"yes"}`: codeInvalidType, `{"drain":true}`: codeUnknownField,
-		`{}`: codeMissingField, `{"drained":null}`: codeMissingField, `{"drained":true,"votes":true}`: codeMissingField,
+		``: api.CodeMalformedJSON, `{`: api.CodeMalformedJSON, `[]`: api.CodeInvalidType, `{"drained":"yes"}`: api.CodeInvalidType, `{"drain":true}`: api.CodeUnknownField,
+		`{}`: api.CodeMissingField, `{"drained":null}`: api.CodeMissingField, `{"drained":true,"votes":true}`: api.CodeMissingField,
 	} {
 		w := call(h, "PATCH", "/cluster/n3", body)
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, code)

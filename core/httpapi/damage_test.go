@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // flipConn damages the next occurrence of a text, in either direction.
@@ -73,7 +75,7 @@ func TestForwardingRejectsDamage(t *testing.T) {
 		}
 	}
 	resp, body := put(`"revision":4`)
-	if p := wantProblem(t, resp.StatusCode, resp.Header, body, 504, codeOutcomeUnknown); !strings.Contains(p.Detail, "damaged in transit") {
+	if p := wantProblem(t, resp.StatusCode, resp.Header, body, 504, api.CodeOutcomeUnknown); !strings.Contains(p.Detail, "damaged in transit") {
 		t.Errorf("got %q, want the cause", p.Detail)
 	}
 	if atLeader.Load() != 1 || atFollower.Load() != 1 {

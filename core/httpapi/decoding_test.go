@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 func TestLimitsApplyBeforeDecoding(t *testing.T) {
@@ -17,10 +19,10 @@ func TestLimitsApplyBeforeDecoding(t *testing.T) {
 		return "[" + strings.Repeat(element+",", 2<<20/(len(element)+1)) + element + "]"
 	}
 	for _, test := range []struct{ path, body, code string }{
-		{"/txn", `{"compare":` + list("{}") + `}`, codeTooManyOperations},
-		{"/txn", `{"success":[{"op":"txn","txn":{"failure":` + list(`{"op":"get","key":"a"}`) + `}}]}`, codeTooManyOperations},
-		{"/users", `{"name":"anna","roles":` + list(`""`) + `}`, codeInvalidType},
-		{"/join", `{"id":"a","peer_urls":` + list(`""`) + `}`, codeInvalidType},
+		{"/txn", `{"compare":` + list("{}") + `}`, api.CodeTooManyOperations},
+		{"/txn", `{"success":[{"op":"txn","txn":{"failure":` + list(`{"op":"get","key":"a"}`) + `}}]}`, api.CodeTooManyOperations},
+		{"/users", `{"name":"anna","roles":` + list(`""`) + `}`, api.CodeInvalidType},
+		{"/join", `{"id":"a","peer_urls":` + list(`""`) + `}`, api.CodeInvalidType},
 	} {
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)

@@ -24,99 +24,6 @@ import (
 	"github.com/forkbikash/keyval/core/service"
 )
 
-// Problem codes. They are stable, because programs depend on them. A join or removal that the
-// leader refuses uses its node.RefusalCode as the code.
-//
-// docs/reference/errors.md is generated from the comments, which have the form "STATUS: meaning".
-const (
-	codeMalformedJSON          = "malformed_json"          // 400: the body is not one JSON value, or is not valid Unicode
-	codeInvalidType            = "invalid_type"            // 400: a JSON value has the wrong type for the call
-	codeDuplicateKey           = "duplicate_key"           // 400: a key appears twice in one object
-	codeEmptyObject            = "empty_object"            // 400: the body names nothing to write
-	codeEmptyKey               = "empty_key"               // 400: a key is empty
-	codeUnknownField           = "unknown_field"           // 400: the body has a field that the call does not know
-	codeInvalidParameter       = "invalid_parameter"       // 400: a query parameter has an invalid value
-	codeUnsupportedParameter   = "unsupported_parameter"   // 400: the call does not know a query parameter
-	codeUnsupportedConsistency = "unsupported_consistency" // 400: the read level is unknown
-	codeUnsupportedHeader      = "unsupported_header"      // 400: the call does not support a header, or the headers are too long to forward
-	codeDuplicateField         = "duplicate_field"         // 400: a field appears twice in one object
-	codeInvalidOperation       = "invalid_operation"       // 400: a transaction has an invalid operation
-	codeInvalidCondition       = "invalid_condition"       // 400: If-Match or If-None-Match is neither * nor one ETag
-	codeInvalidCursor          = "invalid_cursor"          // 400: the cursor is malformed, or belongs to another listing
-	codeInvalidLease           = "invalid_lease"           // 400: the lease id is malformed
-	codeInvalidTTL             = "invalid_ttl"             // 400: the TTL is out of range
-	codeInvalidSetting         = "invalid_setting"         // 400: the value of a setting is out of range
-	codeInvalidIdempotencyKey  = "invalid_idempotency_key" // 400: the Idempotency-Key is empty, too long, or sent twice
-	codeInvalidSession         = "invalid_session"         // 400: the session id or Keyval-Session is malformed
-	codeMalformedFrame         = "malformed_frame"         // 400: a frame on a stream is not an operation
-	codeUnsupportedOperation   = "unsupported_operation"   // 400: a stream cannot carry this call
-	codeFutureRevision         = "future_revision"         // 400: this node has not reached the revision
-	codeFutureTime             = "future_time"             // 400: a revert names a time in the future
-	codeInvalidMessage         = "invalid_message"         // 400: the Keyval-Message is too long, or is not text
-	codeUnsupportedBody        = "unsupported_body"        // 400: the call takes no body
-	codeUnreadableBody         = "unreadable_body"         // 400: the body ended early, or is wrongly framed
-
-	codeCrossOrigin      = "cross_origin"       // 403: a browser sent the request for a page on another site
-	codeNotFound         = "not_found"          // 404: no such path
-	codeKeyNotFound      = "key_not_found"      // 404: no such key
-	codeLeaseNotFound    = "lease_not_found"    // 404: the lease has expired, was revoked, or never existed
-	codeMethodNotAllowed = "method_not_allowed" // 405: the path does not support the method; the header Allow lists those that it does
-	codeRequestTimeout   = "request_timeout"    // 408: the body arrived too slowly
-	codeCompacted        = "compacted"          // 410: the revision is older than oldest_revision, or the cluster never had it; read the keys again
-
-	codeChanged           = "changed"              // 409: keys changed after the expected_revision of a revert
-	codeHistoryIncomplete = "history_incomplete"   // 409, 410: a revert (409) or a read (410) needs versions that are no longer known
-	codeDiscarded         = "discarded_by_restore" // 410: the time lies in the gap that a restore or recovery left, or in a past that another cluster's backup replaced
-	codeClockAhead        = "clock_ahead"          // 503: a time cannot be resolved, because the history is ahead of this node's clock
-	codeBeforeHistory     = "before_history"       // 410: the time is before the beginning of the history
-
-	codePreconditionFailed = "precondition_failed" // 412: If-Match or If-None-Match does not hold; the response has the key's current ETag
-
-	codeKeyTooLong        = "key_too_long"        // 413: a key exceeds max_key_bytes
-	codeValueTooLarge     = "value_too_large"     // 413: a value exceeds max_value_bytes
-	codeBodyTooLarge      = "body_too_large"      // 413: the request body exceeds the limit that the detail names
-	codeTooManyOperations = "too_many_operations" // 413: a transaction exceeds max_operations, or is nested too deeply
-	codeRevertTooLarge    = "revert_too_large"    // 413: a revert would change too much at once; revert smaller ranges
-	codeAnswerTooLarge    = "answer_too_large"    // 413: a transaction would read too much data, or scan too many keys
-
-	codeRangeNotSatisfiable = "range_not_satisfiable" // 416: the value ends before the Range begins
-
-	codeRefused         = "command_refused"         // 422: the cluster refused the write for the reason in the detail
-	codeKeyReused       = "idempotency_key_reused"  // 422: the Idempotency-Key belongs to a different request
-	codeKeyExpired      = "idempotency_key_expired" // 422: the cluster no longer knows whether an earlier attempt was applied; this one was not
-	codeAnswerGone      = "answer_gone"             // 422: an earlier attempt applied the transaction, and what it read has left the history
-	codeSessionNotFound = "session_not_found"       // 422: the session was closed or evicted, or never existed; an earlier attempt may have been applied
-	codeAcknowledged    = "request_acknowledged"    // 422: the client has already acknowledged the response to this request number
-	codeSessionFull     = "session_full"            // 422: the session has too many unacknowledged responses
-	codeTooManyRequests = "too_many_requests"       // 429: the client exceeds max_requests_per_second or max_requests_at_once
-	codeQuotaExceeded   = "quota_exceeded"          // 507: the cluster has reached quota_bytes; writes that add no data, such as deletes, still succeed
-
-	codeRestorationLost = "restoration_lost" // 409: the stored parts of the backup are not those that were sent; upload it again
-	codeBackupTooLarge  = "backup_too_large" // 422: the restore does not fit in a member's memory
-	codeUnusableBackup  = "unusable_backup"  // 422: the file is damaged, newer than the cluster, or not a backup
-
-	codeNotLeader = "not_leader" // 307, 421, 503: this node is not the leader; resend the request to the node in the field leader
-
-	codeOtherCluster = "other_cluster" // 421: the node is not in the cluster that Keyval-Cluster names
-
-	// After a 503, the request was certainly not proposed.
-	codeNoLeader             = "no_leader"              // 503: an election is in progress, or too few members are up
-	codeLeaderUnreachable    = "leader_unreachable"     // 503: this node cannot connect to the leader
-	codeLeaderAddressUnknown = "leader_address_unknown" // 503: the leader has not announced its HTTP address yet
-	codeNotCaughtUp          = "not_caught_up"          // 503: the node has not caught up since it started
-	codeTooStale             = "too_stale"              // 503: the node's state is older than max_stale, or too old to check permissions
-	codeRevisionNotReached   = "revision_not_reached"   // 503: the node did not reach min_revision in time
-	codeReadTimeout          = "read_timeout"           // 503: the leader could not confirm its leadership in time
-	codeTooManyWatches       = "too_many_watches"       // 503: the node has reached its limit on watches; try another node
-	codeBusy                 = "busy"                   // 503: the node is out of memory or connections, or a write would queue for more than 0.75 seconds
-	codeShuttingDown         = "shutting_down"          // 503: the node is stopping; try another node
-
-	codeOutcomeUnknown = "outcome_unknown" // 504: the leader was lost, or the time ran out, during a write
-	codeBadGateway     = "bad_gateway"     // 502: the server at the leader's address is not keyval
-
-	codeInternal = "internal" // 500: a bug; see the node's log
-)
-
 const outcomeUnknown = "unknown"
 
 // outcomeOf returns the outcome to report for a request that failed midway.
@@ -172,7 +79,7 @@ func quote(s string) string {
 func (h *Handler) fail(w *response, r *http.Request, err error) {
 	f := asFailure(err)
 	switch {
-	case f.code == codeInternal:
+	case f.code == api.CodeInternal:
 		h.opts.Logger.Error("request failed", "method", r.Method, "path", r.URL.EscapedPath(), "error", err)
 	case f.status >= 500:
 		h.opts.Logger.Debug("request failed", "method", r.Method, "path", r.URL.EscapedPath(), "code", f.code,
@@ -245,29 +152,29 @@ func asFailure(err error) *failure {
 		return notServedFailure(notServed)
 	case errors.Is(err, node.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &failure{
-			status: http.StatusGatewayTimeout, code: codeOutcomeUnknown, outcome: outcomeUnknown,
+			status: http.StatusGatewayTimeout, code: api.CodeOutcomeUnknown, outcome: outcomeUnknown,
 			detail: fmt.Sprintf("%v: it may have taken effect, or may yet. Check before you send it again", err),
 		}
 	case errors.As(err, &notLeader):
-		f := unavailable(codeNotLeader, "%v; nothing was changed, send the request there", err)
+		f := unavailable(api.CodeNotLeader, "%v; nothing was changed, send the request there", err)
 		f.leader = wirePeer(notLeader.Leader)
 		return f
 	case errors.Is(err, node.ErrNoLeader):
-		return unavailable(codeNoLeader, "%v; nothing was changed. Try again soon. If this persists, too few members are up or reachable", err)
+		return unavailable(api.CodeNoLeader, "%v; nothing was changed. Try again soon. If this persists, too few members are up or reachable", err)
 	case errors.Is(err, node.ErrNotCaughtUp), errors.Is(err, node.ErrTooStale):
 		return asFailure(readFailure(err))
 	case errors.Is(err, node.ErrBusy):
-		return unavailable(codeBusy, "%v; nothing was changed, try again", err)
+		return unavailable(api.CodeBusy, "%v; nothing was changed, try again", err)
 	case errors.Is(err, node.ErrClosed):
-		return unavailable(codeShuttingDown, "%v; nothing was changed, try another node", err)
+		return unavailable(api.CodeShuttingDown, "%v; nothing was changed, try another node", err)
 	case errors.As(err, &refusal):
-		return &failure{status: refusalStatus(refusal.Code), code: string(refusal.Code), detail: refusal.Detail}
+		return &failure{status: refusalStatus(refusal.Code), code: refusal.Code, detail: refusal.Detail}
 	}
 	if f := accessFailure(err); f != nil {
 		return f
 	}
 	return &failure{
-		status: http.StatusInternalServerError, code: codeInternal,
+		status: http.StatusInternalServerError, code: api.CodeInternal,
 		detail: err.Error(), outcome: outcomeUnknown,
 	}
 }
@@ -277,30 +184,30 @@ func notServedFailure(err *leaderlink.NotServedError) *failure {
 	f := &failure{status: http.StatusServiceUnavailable, detail: err.Error(), leader: wirePeer(err.Leader), retry: true}
 	switch err.Reason {
 	case leaderlink.Unreachable:
-		f.code = codeLeaderUnreachable
+		f.code = api.CodeLeaderUnreachable
 	case leaderlink.NoAddress:
-		f.code = codeLeaderAddressUnknown
+		f.code = api.CodeLeaderAddressUnknown
 	case leaderlink.OtherCluster:
-		f.code = codeNotLeader
+		f.code = api.CodeNotLeader
 	case leaderlink.NotKeyval:
-		f.status, f.code, f.retry = http.StatusBadGateway, codeBadGateway, false
+		f.status, f.code, f.retry = http.StatusBadGateway, api.CodeBadGateway, false
 	case leaderlink.TooLong:
-		f.status, f.code, f.retry = http.StatusBadRequest, codeUnsupportedHeader, false
+		f.status, f.code, f.retry = http.StatusBadRequest, api.CodeUnsupportedHeader, false
 	}
 	return f
 }
 
 // refusalStatus returns the status for a join or removal that the leader refused. Most are
 // conflicts with the current state of the cluster.
-func refusalStatus(c node.RefusalCode) int {
+func refusalStatus(c string) int {
 	switch c {
-	case node.RefusedInvalid:
+	case api.RefusedInvalid:
 		return http.StatusBadRequest
-	case node.RefusedNotMember:
+	case api.RefusedNotMember:
 		return http.StatusNotFound
-	case node.RefusedRemoved:
+	case api.RefusedRemoved:
 		return http.StatusGone
-	case node.RefusedUnreachable:
+	case api.RefusedUnreachable:
 		return http.StatusUnprocessableEntity
 	}
 	return http.StatusConflict
@@ -314,82 +221,54 @@ func refusedCommand(err error) *failure {
 	var compacted *fsm.CompactedError
 	switch {
 	case errors.Is(err, fsm.ErrEmptyKey):
-		return badRequest(codeEmptyKey, "%v", err)
+		return badRequest(api.CodeEmptyKey, "%v", err)
 	case errors.Is(err, fsm.ErrTooLarge):
-		return tooLarge(codeValueTooLarge, "%v", err)
+		return tooLarge(api.CodeValueTooLarge, "%v", err)
 	case errors.Is(err, fsm.ErrTooMany):
-		return tooLarge(codeTooManyOperations, "%v", err)
+		return tooLarge(api.CodeTooManyOperations, "%v", err)
 	case errors.Is(err, fsm.ErrAnswerTooLarge):
-		return tooLarge(codeAnswerTooLarge, "%v; nothing was changed", err)
+		return tooLarge(api.CodeAnswerTooLarge, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrFull):
-		return &failure{status: http.StatusInsufficientStorage, code: codeQuotaExceeded, detail: err.Error() + " (the setting quota_bytes, which PATCH /settings changes); nothing was changed"}
+		return &failure{status: http.StatusInsufficientStorage, code: api.CodeQuotaExceeded, detail: err.Error() + " (the setting quota_bytes, which PATCH /settings changes); nothing was changed"}
 	case errors.As(err, new(*fsm.PrefixFullError)):
-		return &failure{status: http.StatusInsufficientStorage, code: codePrefixQuotaExceeded, detail: err.Error() + "; nothing was changed"}
+		return &failure{status: http.StatusInsufficientStorage, code: api.CodePrefixQuotaExceeded, detail: err.Error() + "; nothing was changed"}
 	case errors.Is(err, fsm.ErrQuota):
-		return badRequest(codeInvalidQuota, "%v; nothing was changed", err)
+		return badRequest(api.CodeInvalidQuota, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrNoQuota):
-		return &failure{status: http.StatusNotFound, code: codeQuotaNotFound, detail: err.Error() + "; list the quotas to see their prefixes"}
+		return &failure{status: http.StatusNotFound, code: api.CodeQuotaNotFound, detail: err.Error() + "; list the quotas to see their prefixes"}
 	case errors.Is(err, fsm.ErrNoArchive):
-		return &failure{status: http.StatusNotFound, code: codeArchiveNotFound, detail: err.Error() + "; keyval doctor lists the archives"}
+		return &failure{status: http.StatusNotFound, code: api.CodeArchiveNotFound, detail: err.Error() + "; keyval doctor lists the archives"}
 	case errors.Is(err, fsm.ErrTooManyArchives):
-		return badRequest(codeInvalidArchive, "%v; remove a retired one with keyval archive forget", err)
+		return badRequest(api.CodeInvalidArchive, "%v; remove a retired one with keyval archive forget", err)
 	case errors.Is(err, fsm.ErrSetting):
-		return badRequest(codeInvalidSetting, "%v; nothing was changed", err)
+		return badRequest(api.CodeInvalidSetting, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrReused):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyReused, detail: err.Error() + "; nothing was changed: choose a new key for each write"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeIdempotencyKeyReused, detail: err.Error() + "; nothing was changed: choose a new key for each write"}
 	case errors.Is(err, fsm.ErrForgotten):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeKeyExpired, detail: err.Error() + ": too many other writes have completed since, or a backup was restored. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeIdempotencyKeyExpired, detail: err.Error() + ": too many other writes have completed since, or a backup was restored. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response"}
 	case errors.Is(err, fsm.ErrAnswerGone):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeAnswerGone, detail: err.Error() + ": this time nothing was changed"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeAnswerGone, detail: err.Error() + ": this time nothing was changed"}
 	case errors.Is(err, fsm.ErrNoSession):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeSessionNotFound, detail: err.Error() + ": it was closed, was evicted or had too many unacknowledged responses. This request changed nothing; the outcome of an earlier one with the same number is unknown"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeSessionNotFound, detail: err.Error() + ": it was closed, was evicted or had too many unacknowledged responses. This request changed nothing; the outcome of an earlier one with the same number is unknown"}
 	case errors.Is(err, fsm.ErrAcknowledged):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeAcknowledged, detail: err.Error() + "; nothing was changed: give each write its own number"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeRequestAcknowledged, detail: err.Error() + "; nothing was changed: give each write its own number"}
 	case errors.Is(err, fsm.ErrUnacknowledged):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeSessionFull, detail: err.Error() + "; nothing was changed: acknowledge the responses that you have received"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeSessionFull, detail: err.Error() + "; nothing was changed: acknowledge the responses that you have received"}
 	case errors.Is(err, fsm.ErrStaged):
-		return &failure{status: http.StatusConflict, code: codeRestorationLost, detail: err.Error() + "; nothing was changed: start again from the first part"}
+		return &failure{status: http.StatusConflict, code: api.CodeRestorationLost, detail: err.Error() + "; nothing was changed: start again from the first part"}
 	case errors.Is(err, fsm.ErrBackup):
-		return &failure{status: http.StatusUnprocessableEntity, code: codeUnusableBackup, detail: err.Error() + "; nothing was changed"}
+		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeUnusableBackup, detail: err.Error() + "; nothing was changed"}
 	case errors.As(err, &compacted):
-		return &failure{status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest, detail: err.Error() + "; nothing was changed"}
+		return &failure{status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest, detail: err.Error() + "; nothing was changed"}
 	case errors.Is(err, fsm.ErrFutureRevision):
-		return badRequest(codeFutureRevision, "%v; nothing was changed", err)
+		return badRequest(api.CodeFutureRevision, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrNoKey):
-		return &failure{status: http.StatusNotFound, code: codeKeyNotFound, detail: err.Error() + ", so there is nothing to keep; nothing was changed"}
+		return &failure{status: http.StatusNotFound, code: api.CodeKeyNotFound, detail: err.Error() + ", so there is nothing to keep; nothing was changed"}
 	case errors.Is(err, fsm.ErrNoLease):
-		return &failure{status: http.StatusNotFound, code: codeLeaseNotFound, detail: err.Error() + ": it expired, was revoked or was never granted; nothing was changed"}
+		return &failure{status: http.StatusNotFound, code: api.CodeLeaseNotFound, detail: err.Error() + ": it expired, was revoked or was never granted; nothing was changed"}
 	}
-	return &failure{status: http.StatusUnprocessableEntity, code: codeRefused, detail: err.Error()}
+	return &failure{status: http.StatusUnprocessableEntity, code: api.CodeCommandRefused, detail: err.Error()}
 }
-
-// Problem codes for authentication, users, roles and tokens.
-const (
-	codeInvalidName       = "invalid_name"       // 400: the name is not valid for a user, role or token
-	codeInvalidPassword   = "invalid_password"   // 400: the password is not valid; it must have 1 to 4096 bytes
-	codeInvalidPermission = "invalid_permission" // 400: the permission covers no keys, grants no access or has an unknown name
-	codeMissingField      = "missing_field"      // 400: the body lacks a required field
-	codeNoLogin           = "no_login"           // 400: the client is not logged in, so it cannot log out
-
-	codeUnauthorized = "unauthorized" // 401: authentication is required, and the credentials are missing, wrong, expired or revoked
-	codeForbidden    = "forbidden"    // 403: the user lacks the permission that the detail names
-
-	codeUserNotFound       = "user_not_found"       // 404: no such user
-	codeRoleNotFound       = "role_not_found"       // 404: no such role, or the user does not have it
-	codePermissionNotFound = "permission_not_found" // 404: the role does not have the permission
-	codeTokenNotFound      = "token_not_found"      // 404: no such token
-
-	codeUserExists = "user_exists" // 409: a user with that name exists
-	codeRoleExists = "role_exists" // 409: a role with that name exists
-	codeRootRole   = "root_role"   // 409: the role root cannot be changed
-	codeNoRoot     = "no_root"     // 409: no user would be left who can manage users
-	codeNotSecured = "not_secured" // 409: authentication cannot be required until the nodes have certificates
-	codeTooMany    = "too_many"    // 409: the limit on users, roles, permissions or tokens is reached
-
-	codeTooManyAttempts = "too_many_attempts" // 429: too many wrong passwords were sent for this name, or from this address
-
-	codeUpgradeFirst = "upgrade_first" // 503: a member runs a release that lacks the feature, or holds an older format with -max-format
-)
 
 // howToLogIn ends the detail of each 401.
 const howToLogIn = "log in with " + loginCommand + ", or send an Authorization header with a Bearer token or Basic credentials"
@@ -425,30 +304,30 @@ var accessProblems = []struct {
 	status int
 	code   string
 }{
-	{access.ErrUserGone, http.StatusForbidden, codeForbidden},
-	{fsm.ErrNotOwner, http.StatusForbidden, codeForbidden},
-	{access.ErrName, http.StatusBadRequest, codeInvalidName},
-	{credentials.ErrPassword, http.StatusBadRequest, codeInvalidPassword},
-	{credentials.ErrHash, http.StatusBadRequest, codeInvalidPassword},
-	{access.ErrPermission, http.StatusBadRequest, codeInvalidPermission},
-	{access.ErrNoToken, http.StatusBadRequest, codeMissingField},
-	{access.ErrNoUser, http.StatusNotFound, codeUserNotFound},
-	{access.ErrNoRole, http.StatusNotFound, codeRoleNotFound},
-	{access.ErrNotGranted, http.StatusNotFound, codePermissionNotFound},
-	{access.ErrUserExists, http.StatusConflict, codeUserExists},
-	{access.ErrRoleExists, http.StatusConflict, codeRoleExists},
-	{access.ErrRootRole, http.StatusConflict, codeRootRole},
-	{access.ErrNoRoot, http.StatusConflict, codeNoRoot},
-	{access.ErrTooMany, http.StatusConflict, codeTooMany},
+	{access.ErrUserGone, http.StatusForbidden, api.CodeForbidden},
+	{fsm.ErrNotOwner, http.StatusForbidden, api.CodeForbidden},
+	{access.ErrName, http.StatusBadRequest, api.CodeInvalidName},
+	{credentials.ErrPassword, http.StatusBadRequest, api.CodeInvalidPassword},
+	{credentials.ErrHash, http.StatusBadRequest, api.CodeInvalidPassword},
+	{access.ErrPermission, http.StatusBadRequest, api.CodeInvalidPermission},
+	{access.ErrNoToken, http.StatusBadRequest, api.CodeMissingField},
+	{access.ErrNoUser, http.StatusNotFound, api.CodeUserNotFound},
+	{access.ErrNoRole, http.StatusNotFound, api.CodeRoleNotFound},
+	{access.ErrNotGranted, http.StatusNotFound, api.CodePermissionNotFound},
+	{access.ErrUserExists, http.StatusConflict, api.CodeUserExists},
+	{access.ErrRoleExists, http.StatusConflict, api.CodeRoleExists},
+	{access.ErrRootRole, http.StatusConflict, api.CodeRootRole},
+	{access.ErrNoRoot, http.StatusConflict, api.CodeNoRoot},
+	{access.ErrTooMany, http.StatusConflict, api.CodeTooMany},
 }
 
 var serviceProblems = map[service.Reason]failure{
-	service.MisplacedCredentials: {status: http.StatusBadRequest, code: codeUnsupportedHeader},
-	service.NoAPI:                {status: http.StatusBadRequest, code: codeNotFound},
-	service.Forbidden:            {status: http.StatusForbidden, code: codeForbidden},
-	service.NotSecured:           {status: http.StatusConflict, code: codeNotSecured},
-	service.NoRoot:               {status: http.StatusConflict, code: codeNoRoot},
-	service.Busy:                 {status: http.StatusServiceUnavailable, code: codeBusy, retry: true},
+	service.MisplacedCredentials: {status: http.StatusBadRequest, code: api.CodeUnsupportedHeader},
+	service.NoAPI:                {status: http.StatusBadRequest, code: api.CodeNotFound},
+	service.Forbidden:            {status: http.StatusForbidden, code: api.CodeForbidden},
+	service.NotSecured:           {status: http.StatusConflict, code: api.CodeNotSecured},
+	service.NoRoot:               {status: http.StatusConflict, code: api.CodeNoRoot},
+	service.Busy:                 {status: http.StatusServiceUnavailable, code: api.CodeBusy, retry: true},
 }
 
 // accessFailure converts an access control error to a failure. It returns nil for other errors.
@@ -461,15 +340,15 @@ func accessFailure(err error) *failure {
 		f.detail = refused.Detail
 		return &f
 	case errors.As(err, &slow):
-		return &failure{status: http.StatusTooManyRequests, code: codeTooManyAttempts, detail: err.Error(), after: slow.After}
+		return &failure{status: http.StatusTooManyRequests, code: api.CodeTooManyAttempts, detail: err.Error(), after: slow.After}
 	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrInvalid), errors.Is(err, credentials.ErrExpired), errors.Is(err, credentials.ErrJoinOnly),
 		errors.Is(err, access.ErrRevoked):
-		return &failure{status: http.StatusUnauthorized, code: codeUnauthorized, detail: err.Error() + "; " + howToLogIn}
+		return &failure{status: http.StatusUnauthorized, code: api.CodeUnauthorized, detail: err.Error() + "; " + howToLogIn}
 	case errors.As(err, new(*access.DeniedError)):
-		return &failure{status: http.StatusForbidden, code: codeForbidden, detail: err.Error()}
+		return &failure{status: http.StatusForbidden, code: api.CodeForbidden, detail: err.Error()}
 	case errors.Is(err, command.ErrTooNew):
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeUpgradeFirst, retry: true,
+			status: http.StatusServiceUnavailable, code: api.CodeUpgradeFirst, retry: true,
 			detail: err.Error() + "; nothing was changed",
 		}
 	}

@@ -49,7 +49,7 @@ func ParseForward(s string) (Forward, error) {
 // refer returns the error that points the client to the leader.
 func (h *Handler) refer(w *response, r *http.Request, leader node.Peer) error {
 	f := &failure{
-		status: http.StatusServiceUnavailable, code: codeNotLeader, leader: wirePeer(leader), retry: true,
+		status: http.StatusServiceUnavailable, code: api.CodeNotLeader, leader: wirePeer(leader), retry: true,
 		detail: fmt.Sprintf("node %s is not the leader, %s is; nothing was changed", h.node.ID(), leader.ID),
 	}
 	at := "http://"
@@ -117,7 +117,7 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	}
 	if c.referable && result.Status == http.StatusServiceUnavailable {
 		switch problemCode(result) {
-		case codeNotLeader, codeNoLeader, codeShuttingDown:
+		case api.CodeNotLeader, api.CodeNoLeader, api.CodeShuttingDown:
 			return &formerLeaderError{leader, result}
 		}
 	}
@@ -192,5 +192,5 @@ func checkTag(w *response, r *http.Request) error {
 	if r.Header[inflight.Header] == nil || w.caller.Relayed() && tagOf(r) != (inflight.Tag{}) {
 		return nil
 	}
-	return badRequest(codeUnsupportedHeader, "only nodes may send the header %s: leave it out; nothing was changed", inflight.Header)
+	return badRequest(api.CodeUnsupportedHeader, "only nodes may send the header %s: leave it out; nothing was changed", inflight.Header)
 }

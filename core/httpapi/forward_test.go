@@ -63,7 +63,7 @@ func TestProxy(t *testing.T) {
 func TestProxyValidatesFirst(t *testing.T) {
 	_, _, _, url := pair(t, Proxy)
 	resp, body := callServer(t, "POST", url+"/key", `{"a":1}`)
-	wantProblem(t, resp.StatusCode, resp.Header, body, 400, codeInvalidType)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 400, api.CodeInvalidType)
 	if got := resp.Header.Get(api.HeaderNode); got != "n2" {
 		t.Errorf("answered by %s, want n2", got)
 	}
@@ -74,7 +74,7 @@ func TestProxyPassesProblems(t *testing.T) {
 	leader, _, _, url := pair(t, Proxy)
 	leader.propose = func(context.Context) (fsm.Result, error) { return fsm.Result{}, node.ErrNoLeader }
 	resp, body := callServer(t, "DELETE", url+"/key/a", "")
-	wantProblem(t, resp.StatusCode, resp.Header, body, 503, codeNoLeader)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 503, api.CodeNoLeader)
 	if resp.Header.Get("Retry-After") != "1" || resp.Header.Get(api.HeaderNode) != "n1" {
 		t.Errorf("headers: %v", resp.Header)
 	}
@@ -96,7 +96,7 @@ func TestFollowerAppliesForwardedAccessChange(t *testing.T) {
 func TestRedirect(t *testing.T) {
 	leader, follower, leaderURL, url := pair(t, Redirect)
 	resp, body := callServer(t, "DELETE", url+"/key/a%2Fb//..", "")
-	p := wantProblem(t, resp.StatusCode, resp.Header, body, 307, codeNotLeader)
+	p := wantProblem(t, resp.StatusCode, resp.Header, body, 307, api.CodeNotLeader)
 	if got, want := resp.Header.Get("Location"), leaderURL+"/key/a%2Fb//.."; got != want {
 		t.Errorf("Location: got %s, want %s", got, want)
 	}
@@ -119,7 +119,7 @@ func TestReject(t *testing.T) {
 	for _, method := range []string{"POST /key", "DELETE /key/a"} {
 		method, path, _ := strings.Cut(method, " ")
 		resp, body := callServer(t, method, url+path, `{"a":"b"}`)
-		p := wantProblem(t, resp.StatusCode, resp.Header, body, 421, codeNotLeader)
+		p := wantProblem(t, resp.StatusCode, resp.Header, body, 421, api.CodeNotLeader)
 		if p.Leader == nil || p.Leader.ID != "n1" || "http://"+p.Leader.HTTPAddr != leaderURL {
 			t.Errorf("leader: got %+v, want n1 at %s", p.Leader, leaderURL)
 		}
@@ -134,7 +134,7 @@ func TestNoLeader(t *testing.T) {
 		h := New(newFake("n2").follow(nil), Options{Forward: mode})
 		for _, c := range [][3]string{{"POST", "/key", `{"a":"b"}`}, {"DELETE", "/key/a", ""}, {"POST", "/join", `{"id":"n3","addr":"h:1"}`}, {"DELETE", "/cluster/n3", ""}} {
 			w := call(h, c[0], c[1], c[2])
-			wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeNoLeader)
+			wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeNoLeader)
 			if w.Header().Get("Retry-After") != "1" {
 				t.Errorf("%v: no Retry-After", c)
 			}
@@ -162,7 +162,7 @@ func TestForwardsOnlyOnce(t *testing.T) {
 		b.follow(at("a", as))
 		for _, c := range [][3]string{{"POST", "/key", `{"a":"b"}`}, {"DELETE", "/key/a", ""}, {"POST", "/join", `{"id":"n3","addr":"h:1"}`}, {"DELETE", "/cluster/n3", ""}} {
 			resp, body := callServer(t, c[0], as.URL+c[1], c[2])
-			wantProblem(t, resp.StatusCode, resp.Header, body, 503, codeNotLeader)
+			wantProblem(t, resp.StatusCode, resp.Header, body, 503, api.CodeNotLeader)
 			if got := resp.Header.Get(api.HeaderNode); got != "b" {
 				t.Errorf("%v answered by %s, want b", c, got)
 			}
@@ -203,7 +203,7 @@ func TestLeaderUnreachable(t *testing.T) {
 	for _, method := range []string{"POST /key", "DELETE /key/a"} {
 		method, path, _ := strings.Cut(method, " ")
 		resp, body := callServer(t, method, fs.URL+path, bodyOf[method])
-		p := wantProblem(t, resp.StatusCode, resp.Header, body, 503, codeLeaderUnreachable)
+		p := wantProblem(t, resp.StatusCode, resp.Header, body, 503, api.CodeLeaderUnreachable)
 		if p.Outcome != "" || resp.Header.Get("Retry-After") != "1" {
 			t.Errorf("got outcome %q, Retry-After %q", p.Outcome, resp.Header.Get("Retry-After"))
 		}
@@ -230,7 +230,7 @@ func TestLeaderDiesMidRequest(t *testing.T) {
 		}
 		before := leader.proposed()
 		resp, body := callServer(t, method, fs.URL+path, bodyOf[method])
-		p := wantProblem(t, resp.StatusCode, resp.Header, body, 504, codeOutcomeUnknown)
+		p := wantProblem(t, resp.StatusCode, resp.Header, body, 504, api.CodeOutcomeUnknown)
 		if p.Outcome != "unknown" {
 			t.Errorf("outcome: got %q", p.Outcome)
 		}
@@ -256,7 +256,7 @@ func TestLeaderIsSilent(t *testing.T) {
 	defer h.Close()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/key", strings.NewReader(`{"a":"b"}`)))
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, codeOutcomeUnknown)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown)
 }
 
 // A follower does not wait for a leader that was replaced.
@@ -270,7 +270,7 @@ func TestLeaderIsReplacedDuringRequest(t *testing.T) {
 		return fsm.Result{}, nil
 	}
 	resp, body := callServer(t, "POST", url+"/key", `{"a":"b"}`)
-	wantProblem(t, resp.StatusCode, resp.Header, body, 504, codeOutcomeUnknown)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 504, api.CodeOutcomeUnknown)
 	if !strings.Contains(body, "n3 is now the leader") {
 		t.Errorf("it does not say why: %s", body)
 	}
@@ -285,7 +285,7 @@ func TestLeaderIsNotKeyval(t *testing.T) {
 		}))
 		fs := serve(t, newFake("n2").follow(at("n1", other)), Options{})
 		resp, body := callServer(t, "POST", fs.URL+"/key", `{"a":"b"}`)
-		if p := wantProblem(t, resp.StatusCode, resp.Header, body, 502, codeBadGateway); p.Outcome != "" {
+		if p := wantProblem(t, resp.StatusCode, resp.Header, body, 502, api.CodeBadGateway); p.Outcome != "" {
 			t.Errorf("outcome: got %q of what was not sent", p.Outcome)
 		}
 		other.Close()
@@ -352,7 +352,7 @@ func TestProxyToAnotherCluster(t *testing.T) {
 		{"POST", "/key", `{"a":"1"}`}, {"DELETE", "/key/a", ""}, {"DELETE", "/cluster/n3", ""}, {"POST", "/join", `{"id":"n3","addr":"n3:12000"}`},
 	} {
 		resp, body := callServer(t, call.method, fs.URL+call.path, call.body)
-		p := wantProblem(t, resp.StatusCode, resp.Header, body, 503, codeNotLeader)
+		p := wantProblem(t, resp.StatusCode, resp.Header, body, 503, api.CodeNotLeader)
 		if p.Outcome != "" || !strings.Contains(p.Detail, "c1") || !strings.Contains(p.Detail, "c2") {
 			t.Errorf("%s %s: %+v", call.method, call.path, p)
 		}

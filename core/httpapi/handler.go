@@ -284,7 +284,7 @@ func (h *Handler) recoverPanic(w *response, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	h.fail(w, r, &failure{
-		status: http.StatusInternalServerError, code: codeInternal, outcome: outcomeOf(r),
+		status: http.StatusInternalServerError, code: api.CodeInternal, outcome: outcomeOf(r),
 		detail: "this is a bug in keyval: its log has the details",
 	})
 }

@@ -33,7 +33,7 @@ var (
 
 func errRestoredMeanwhile(oldest uint64) error {
 	return &failure{
-		status: http.StatusGone, code: codeCompacted, oldest: oldest,
+		status: http.StatusGone, code: api.CodeCompacted, oldest: oldest,
 		detail: "the cluster was restored or recovered during this listing: restart the listing",
 	}
 }
@@ -117,7 +117,7 @@ func (h *Handler) spanAtTime(t time.Time) (fsm.Span, error) {
 		return span, nil
 	}
 	return span, &failure{
-		status: http.StatusServiceUnavailable, code: codeClockAhead, retry: true,
+		status: http.StatusServiceUnavailable, code: api.CodeClockAhead, retry: true,
 		detail: fmt.Sprintf("cannot resolve the time: the history is at %s, but this node's clock shows %s; give a revision, or correct the clock that keyval doctor reports",
 			latest.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339)),
 	}
@@ -186,9 +186,9 @@ func (q *pastQuery) parsePage(p *parameters) {
 	named := q.Range
 	switch {
 	case !q.setCursor(p.text("cursor")):
-		p.err = badRequest(codeInvalidCursor, "invalid cursor %s: restart the listing without it", quote(p.text("cursor")))
+		p.err = badRequest(api.CodeInvalidCursor, "invalid cursor %s: restart the listing without it", quote(p.text("cursor")))
 	case q.Range != named && slices.ContainsFunc(keyOrRangeParams, p.has):
-		p.err = badRequest(codeInvalidCursor, "the cursor belongs to another listing: give the same range with it, or none")
+		p.err = badRequest(api.CodeInvalidCursor, "the cursor belongs to another listing: give the same range with it, or none")
 	}
 }
 
@@ -414,7 +414,7 @@ func (h *Handler) readAt(w *response, r *http.Request, key string, at moment) (n
 		return read, err
 	case len(page.Items) == 0, page.Items[0].Unknown:
 		return read, &failure{
-			status: http.StatusGone, code: codeHistoryIncomplete,
+			status: http.StatusGone, code: api.CodeHistoryIncomplete,
 			detail: fmt.Sprintf("the history no longer tells what the key %s was %s: its history lists the versions that are left", quote(key), describeSpan(then)),
 		}
 	}
@@ -445,10 +445,10 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 		switch query.Now, query.Last = until.Last, min(then.Last, until.Last); {
 		case err != nil:
 		case until.Last < then.First:
-			err = badRequest(codeInvalidParameter, "until is before since: swap them")
+			err = badRequest(api.CodeInvalidParameter, "until is before since: swap them")
 		case until.First != until.Last:
 			err = &failure{
-				status: http.StatusGone, code: codeHistoryIncomplete,
+				status: http.StatusGone, code: api.CodeHistoryIncomplete,
 				detail: fmt.Sprintf("until is somewhere between revisions %d and %d: give a later time, or a revision", until.First, until.Last),
 			}
 		case query.Now == 0: // which the state would take for the newest

@@ -102,11 +102,11 @@ func TestReadsAtAMoment(t *testing.T) {
 			{"GET", "/diff?since_revision=0&until_revision=0", "", "", 200, `{"from":0,"revision":0,"items":[]}`, ""},
 			{"POST", "/compact", "", `{"revision":4}`, 200, `{"revision":4}`, ""},
 			{"GET", "/key/b?at=2000-01-01T00:01:30Z", "", "", 200, `{"b":"1"}`, `"01"`},
-			{"GET", "/key/b?at_revision=3", "", "", 404, codeKeyNotFound, ""},
-			{"GET", "/key/a?at_revision=0", "", "", 404, codeKeyNotFound, ""},
+			{"GET", "/key/b?at_revision=3", "", "", 404, api.CodeKeyNotFound, ""},
+			{"GET", "/key/a?at_revision=0", "", "", 404, api.CodeKeyNotFound, ""},
 			{"GET", "/key/a?at=2100-01-01T00:00:00Z", "", "", 200, `{"a":"2"}`, `"02"`},
 			{"GET", "/key/a?at_revision=99", "", "", 200, `{"a":"2"}`, `"02"`},
-			{"GET", "/key/a?at=1", "", "", 410, codeBeforeHistory, ""},
+			{"GET", "/key/a?at=1", "", "", 410, api.CodeBeforeHistory, ""},
 			{"GET", "/keys?at_revision=1&keys_only", "", "", 200, `{"revision":1,"items":[` + a1 + `,` + b1 + `]}`, ""},
 		})
 		if got := allPages[api.Keys](t, h, "/keys?at_revision=1", 1); len(got) != 2 || got[1].Revision != 1 || got[1].Items[0].Key != "b" {
@@ -117,10 +117,10 @@ func TestReadsAtAMoment(t *testing.T) {
 		}
 		run(t, h, []step{
 			{"DELETE", "/history?from=a&to=c", "", "", 200, `{"revision":4,"versions":2}`, ""},
-			{"GET", "/key/a?at_revision=1", "", "", 410, codeHistoryIncomplete, ""},
-			{"GET", "/key/b?at_revision=1", "", "", 410, codeHistoryIncomplete, ""},
+			{"GET", "/key/a?at_revision=1", "", "", 410, api.CodeHistoryIncomplete, ""},
+			{"GET", "/key/b?at_revision=1", "", "", 410, api.CodeHistoryIncomplete, ""},
 			{"GET", "/keys?from=a&to=c&at_revision=1", "", "", 200, `{"revision":1,"items":[],"unknown":[{"key":"a","unknown":true}],"incomplete":true}`, ""},
-			{"POST", "/revert?key=a", "", `{"to_revision":1}`, 409, codeHistoryIncomplete, ""},
+			{"POST", "/revert?key=a", "", `{"to_revision":1}`, 409, api.CodeHistoryIncomplete, ""},
 			{"POST", "/revert?key=a", "", `{"to_revision":1,"partial":true}`, 200, `{"revision":4,"to":1,"written":0,"deleted":0,"skipped":1}`, ""},
 		})
 	})
@@ -130,14 +130,14 @@ func TestRevert(t *testing.T) {
 	withHistory(t, func(t *testing.T, h *Handler) {
 		const all, counts = "/revert?all=true", `"to":1,"written":2,"deleted":1,"skipped":0`
 		w := call(h, "POST", all, `{"to_revision":1,"expected_revision":2}`)
-		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 409, codeChanged); p.Count != 2 || !slices.Equal(p.KeyNames(), []string{"b", "c"}) {
+		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 409, api.CodeChanged); p.Count != 2 || !slices.Equal(p.KeyNames(), []string{"b", "c"}) {
 			t.Errorf("got %s, want the keys b and c", w.Body)
 		}
 		run(t, h, []step{
 			{"POST", all, "", `{"to":946684830,"dry_run":true}`, 200, `{"revision":4,` + counts + `,"dry_run":true}`, ""},
 			{"POST", all, "Idempotency-Key: k\nKeyval-Message: :undo", `{"to":"2000-01-01T00:00:30Z","expected_revision":4}`, 200, `{"revision":5,` + counts + `}`, ""},
 			{"POST", all, "Idempotency-Key: k\nKeyval-Message: :undo", `{"to":"2000-01-01T00:00:30Z","expected_revision":4}`, 200, `{"revision":5,` + counts + `}`, ""},
-			{"POST", all, "Idempotency-Key: k\nKeyval-Message: other", `{"to":"2000-01-01T00:00:30Z","expected_revision":4}`, 422, codeKeyReused, ""},
+			{"POST", all, "Idempotency-Key: k\nKeyval-Message: other", `{"to":"2000-01-01T00:00:30Z","expected_revision":4}`, 422, api.CodeIdempotencyKeyReused, ""},
 		})
 		if got, want := changesOf(t, h, "since_revision=4", 9), "a@5:undo b@5:undo c@5:undo"; got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -150,11 +150,11 @@ func TestRevertChange(t *testing.T) {
 	run(t, New(newStateNode(), Options{}), []step{
 		{"POST", "/key", "", `{"a":"1","b":"1"}`, 200, `{"revision":1}`, ""},
 		{"POST", "/key", "", `{"b":"2","c":"2"}`, 200, `{"revision":2}`, ""},
-		{"POST", all, "", `{"change":1}`, 409, codeChanged, ""},
-		{"POST", all, "", `{"change":3}`, 400, codeFutureRevision, ""},
-		{"POST", all, "", `{"change":2,"to_revision":1}`, 400, codeMissingField, ""},
-		{"POST", all, "", `{"change":2,"to":946684830}`, 400, codeMissingField, ""},
-		{"POST", all, "", `{"change":2,"partial":true}`, 400, codeMissingField, ""},
+		{"POST", all, "", `{"change":1}`, 409, api.CodeChanged, ""},
+		{"POST", all, "", `{"change":3}`, 400, api.CodeFutureRevision, ""},
+		{"POST", all, "", `{"change":2,"to_revision":1}`, 400, api.CodeMissingField, ""},
+		{"POST", all, "", `{"change":2,"to":946684830}`, 400, api.CodeMissingField, ""},
+		{"POST", all, "", `{"change":2,"partial":true}`, 400, api.CodeMissingField, ""},
 		{"POST", all, "", `{"change":2,"dry_run":true}`, 200, `{"revision":2,"to":1,"written":1,"deleted":1,"skipped":0,"dry_run":true}`, ""},
 		{"POST", all, "", `{"change":2}`, 200, `{"revision":3,"to":1,"written":1,"deleted":1,"skipped":0}`, ""},
 		{"POST", all, "", `{"change":1}`, 200, `{"revision":4,"to":0,"written":0,"deleted":2,"skipped":0}`, ""},
@@ -182,7 +182,7 @@ func (crowdedNode) DryRun(*commandpb.Command) fsm.Result {
 func TestOversizedRevertIsNotProposed(t *testing.T) {
 	run(t, New(crowdedNode{newStateNode()}, Options{}), []step{
 		{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`},
-		{"POST", "/revert?prefix=a", "", `{"to_revision":0}`, 413, codeRevertTooLarge, ""},
+		{"POST", "/revert?prefix=a", "", `{"to_revision":0}`, 413, api.CodeRevertTooLarge, ""},
 		{"GET", "/key/a", "", "", 200, `{"a":"1"}`, `"01"`},
 	})
 }
@@ -195,25 +195,25 @@ func TestBadHistoryRequests(t *testing.T) {
 			"/history?key=", "/history?key=a&prefix=a", "/history?limit=0", "/diff", "/diff?since_revision=2&until_revision=1",
 			"/key/a?at_revision=-1", "/key/a?at=1&rev=1", "/keys?at=x", "/keys?at_revision=1&count_only",
 		} {
-			run(t, h, []step{{"GET", target, "", "", 400, codeInvalidParameter, ""}})
+			run(t, h, []step{{"GET", target, "", "", 400, api.CodeInvalidParameter, ""}})
 		}
 		for _, target := range []string{"/history?cursor=x", "/history?key=b&cursor=" + cursor, "/diff?cursor=" + cursor, "/keys?at=1&cursor=" + cursor} {
-			run(t, h, []step{{"GET", target, "", "", 400, codeInvalidCursor, ""}})
+			run(t, h, []step{{"GET", target, "", "", 400, api.CodeInvalidCursor, ""}})
 		}
 		for _, message := range []string{"100%", "a%0Ab", "%1b[2J", "%ff", "\u009b", strings.Repeat("m", 513), "a\nKeyval-Message: b"} {
-			run(t, h, []step{{"PUT", "/key/a", "Keyval-Message: " + message, "", 400, codeInvalidMessage, ""}})
+			run(t, h, []step{{"PUT", "/key/a", "Keyval-Message: " + message, "", 400, api.CodeInvalidMessage, ""}})
 		}
 		run(t, h, []step{
-			{"DELETE", "/history", "", "", 400, codeInvalidParameter, ""},
-			{"POST", "/revert?prefix=", "", `{"to_revision":1}`, 400, codeInvalidParameter, ""},
-			{"POST", "/revert?key=a", "", `{}`, 400, codeMissingField, ""},
-			{"POST", "/revert?key=a", "", `{"to":1,"to_revision":1}`, 400, codeMissingField, ""},
-			{"POST", "/revert?key=a", "", `{"to":"noon"}`, 400, codeInvalidType, ""},
-			{"POST", "/revert?key=a", "", `{"to_revision":1,"dryrun":true}`, 400, codeUnknownField, ""},
-			{"POST", "/revert?key=a", "", `{"to":"2100-01-01T00:00:00Z"}`, 400, codeFutureTime, ""},
-			{"POST", "/revert?key=a", "", `{"to_revision":5}`, 400, codeFutureRevision, ""},
-			{"POST", "/revert?key=a", "", `{"to":1}`, 410, codeBeforeHistory, ""},
-			{"POST", "/leases", "Keyval-Message: why", `{"ttl":5}`, 400, codeUnsupportedHeader, ""},
+			{"DELETE", "/history", "", "", 400, api.CodeInvalidParameter, ""},
+			{"POST", "/revert?prefix=", "", `{"to_revision":1}`, 400, api.CodeInvalidParameter, ""},
+			{"POST", "/revert?key=a", "", `{}`, 400, api.CodeMissingField, ""},
+			{"POST", "/revert?key=a", "", `{"to":1,"to_revision":1}`, 400, api.CodeMissingField, ""},
+			{"POST", "/revert?key=a", "", `{"to":"noon"}`, 400, api.CodeInvalidType, ""},
+			{"POST", "/revert?key=a", "", `{"to_revision":1,"dryrun":true}`, 400, api.CodeUnknownField, ""},
+			{"POST", "/revert?key=a", "", `{"to":"2100-01-01T00:00:00Z"}`, 400, api.CodeFutureTime, ""},
+			{"POST", "/revert?key=a", "", `{"to_revision":5}`, 400, api.CodeFutureRevision, ""},
+			{"POST", "/revert?key=a", "", `{"to":1}`, 410, api.CodeBeforeHistory, ""},
+			{"POST", "/leases", "Keyval-Message: why", `{"ttl":5}`, 400, api.CodeUnsupportedHeader, ""},
 		})
 	})
 }
@@ -256,10 +256,10 @@ func TestTimeThatMeansSeveralRevisions(t *testing.T) {
 		}
 		const at = "2000-01-01T00:00:30Z"
 		run(t, h, []step{
-			{"GET", "/key/b?at=" + at, "", "", 410, codeHistoryIncomplete, ""},
-			{"GET", "/key/d?at=" + at, "", "", 404, codeKeyNotFound, ""},
-			{"GET", "/diff?since_revision=0&until=" + at, "", "", 410, codeHistoryIncomplete, ""},
-			{"POST", "/revert?all=true", "", `{"to":"` + at + `"}`, 409, codeHistoryIncomplete, ""},
+			{"GET", "/key/b?at=" + at, "", "", 410, api.CodeHistoryIncomplete, ""},
+			{"GET", "/key/d?at=" + at, "", "", 404, api.CodeKeyNotFound, ""},
+			{"GET", "/diff?since_revision=0&until=" + at, "", "", 410, api.CodeHistoryIncomplete, ""},
+			{"POST", "/revert?all=true", "", `{"to":"` + at + `"}`, 409, api.CodeHistoryIncomplete, ""},
 			{"POST", "/revert?all=true", "", `{"to":"` + at + `","partial":true}`, 200, `{"revision":6,"to":0,"to_last":2,"written":0,"deleted":3,"skipped":2}`, ""},
 		})
 		if got := allPages[api.Diff](t, h, "/diff?to=c&since="+at, 1); len(got) != 2 || !got[1].Items[0].Unknown {
@@ -283,10 +283,10 @@ func TestHistoryAheadOfTheClock(t *testing.T) {
 		const recently = "2000-01-01T00:02:30Z"
 		run(t, h, []step{
 			{"GET", "/key/a?at=2000-01-01T00:00:30Z", "", "", 200, `{"a":"1"}`, `"01"`},
-			{"GET", "/key/a?at=" + recently, "", "", 503, codeClockAhead, ""},
-			{"POST", "/revert?key=a", "", `{"to":"` + recently + `"}`, 503, codeClockAhead, ""},
+			{"GET", "/key/a?at=" + recently, "", "", 503, api.CodeClockAhead, ""},
+			{"POST", "/revert?key=a", "", `{"to":"` + recently + `"}`, 503, api.CodeClockAhead, ""},
 			{"PUT", "/key/a", "", "4", 200, `{"revision":4}`, `"4"`},
-			{"GET", "/key/a?at=" + recently, "", "", 410, codeHistoryIncomplete, ""},
+			{"GET", "/key/a?at=" + recently, "", "", 410, api.CodeHistoryIncomplete, ""},
 			{"GET", "/key/a?at=2000-01-01T00:03:00Z", "", "", 200, `{"a":"4"}`, `"04"`},
 		})
 	})
@@ -311,8 +311,8 @@ func TestCursorEndsAtRestore(t *testing.T) {
 		}
 		call(h, "PUT", "/restore/1?offset=0", backup)
 		call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup)))
-		if w := call(h, "GET", target+"&cursor="+first.Cursor, ""); w.Code != 410 || !strings.Contains(w.Body.String(), codeCompacted) {
-			t.Errorf("%s continued with %d %s, want 410 %s", target, w.Code, w.Body, codeCompacted)
+		if w := call(h, "GET", target+"&cursor="+first.Cursor, ""); w.Code != 410 || !strings.Contains(w.Body.String(), api.CodeCompacted) {
+			t.Errorf("%s continued with %d %s, want 410 %s", target, w.Code, w.Body, api.CodeCompacted)
 		}
 		if pages := allPages[struct{}](t, h, target, 1); len(pages) != 3 {
 			t.Errorf("%s has %d pages after the restore, want 3", target, len(pages))

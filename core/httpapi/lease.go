@@ -26,10 +26,10 @@ func (h *Handler) postLease(_ *response, _ *http.Request, _ string, body []byte)
 	}
 	var req api.LeaseRequest
 	if err := api.UnmarshalRequest(body, &req); err != nil {
-		return proposal{}, badRequest(codeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
+		return proposal{}, badRequest(api.CodeInvalidTTL, `invalid lease request: send only the time to live in whole seconds, such as {"ttl":30}`)
 	}
 	if req.TTL < 1 || req.TTL > maxLeaseTTL {
-		return proposal{}, badRequest(codeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", req.TTL, maxLeaseTTL)
+		return proposal{}, badRequest(api.CodeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", req.TTL, maxLeaseTTL)
 	}
 	return proposal{command: command.GrantLease(time.Duration(req.TTL) * time.Second), reply: func(w *response, result fsm.Result) error {
 		return h.sendJSON(w, http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: req.TTL})
@@ -150,7 +150,7 @@ func formatLease(id uint64) string {
 
 func parseLease(s string) (id uint64, err error) {
 	if id, err = strconv.ParseUint(s, 10, 64); err != nil || id == 0 {
-		return 0, badRequest(codeInvalidLease, "invalid lease id %s: give the id of a granted lease", quote(s))
+		return 0, badRequest(api.CodeInvalidLease, "invalid lease id %s: give the id of a granted lease", quote(s))
 	}
 	return id, nil
 }
@@ -164,7 +164,7 @@ func (h *Handler) postSession(_ *response, _ *http.Request, _ string, _ []byte) 
 func (h *Handler) deleteSession(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
-		return proposal{}, badRequest(codeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
+		return proposal{}, badRequest(api.CodeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
 	}
 	return proposal{command: command.CloseSession(id), reply: h.sendWritten}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -29,28 +30,28 @@ func TestLeases(t *testing.T) {
 		{"GET", "/leases", "", "", 200, `{"leases":[]}`, ""},
 		{"POST", "/leases", "", `{"ttl":30}`, 200, `{"id":"1","ttl":30}`, ""},
 		{"PUT", "/key/a?lease=1", "", "v", 200, `{"revision":1}`, `"1"`},
-		{"PUT", "/key/b?lease=2", "", "v", 404, codeLeaseNotFound, ""},
+		{"PUT", "/key/b?lease=2", "", "v", 404, api.CodeLeaseNotFound, ""},
 		{"GET", "/leases", "", "", 200, `{"leases":[{"id":"1","ttl":30,"remaining":29}]}`, ""},
 		{"GET", "/leases/1", "", "", 200, `{"id":"1","ttl":30,"keys":[{"key":"a","create_revision":0,"mod_revision":1,"version":0,"lease":"1"}]}`, ""},
 		{"POST", "/leases/1/keepalive", "", "", 200, `{"id":"1","ttl":30}`, ""},
 		{"DELETE", "/leases/1", "", "", 200, `{"revision":2,"deleted":1}`, ""},
-		{"GET", "/key/a", "", "", 404, codeKeyNotFound, ""},
-		{"DELETE", "/leases/1", "", "", 404, codeLeaseNotFound, ""},
-		{"POST", "/leases/1/keepalive", "", "", 404, codeLeaseNotFound, ""},
-		{"GET", "/leases/1", "", "", 404, codeLeaseNotFound, ""},
+		{"GET", "/key/a", "", "", 404, api.CodeKeyNotFound, ""},
+		{"DELETE", "/leases/1", "", "", 404, api.CodeLeaseNotFound, ""},
+		{"POST", "/leases/1/keepalive", "", "", 404, api.CodeLeaseNotFound, ""},
+		{"GET", "/leases/1", "", "", 404, api.CodeLeaseNotFound, ""},
 
-		{"POST", "/leases", "", "", 400, codeMalformedJSON, ""},
-		{"POST", "/leases", "", `{}`, 400, codeInvalidTTL, ""},
-		{"POST", "/leases", "", `{"ttl":0}`, 400, codeInvalidTTL, ""},
-		{"POST", "/leases", "", `{"ttl":-1}`, 400, codeInvalidTTL, ""},
-		{"POST", "/leases", "", `{"ttl":"30s"}`, 400, codeInvalidTTL, ""},
-		{"POST", "/leases", "", `{"ttl":1e99}`, 400, codeInvalidTTL, ""},
-		{"POST", "/leases", "", `{"ttl":30,"id":"a"}`, 400, codeInvalidTTL, ""},
-		{"POST", "/leases", "", `{"ttl":946080001}`, 400, codeInvalidTTL, ""},
-		{"DELETE", "/leases/a", "", "", 400, codeInvalidLease, ""},
-		{"POST", "/leases/0/keepalive", "", "", 400, codeInvalidLease, ""},
-		{"GET", "/leases/-1", "", "", 400, codeInvalidLease, ""},
-		{"GET", "/leases/", "", "", 404, codeNotFound, ""},
+		{"POST", "/leases", "", "", 400, api.CodeMalformedJSON, ""},
+		{"POST", "/leases", "", `{}`, 400, api.CodeInvalidTTL, ""},
+		{"POST", "/leases", "", `{"ttl":0}`, 400, api.CodeInvalidTTL, ""},
+		{"POST", "/leases", "", `{"ttl":-1}`, 400, api.CodeInvalidTTL, ""},
+		{"POST", "/leases", "", `{"ttl":"30s"}`, 400, api.CodeInvalidTTL, ""},
+		{"POST", "/leases", "", `{"ttl":1e99}`, 400, api.CodeInvalidTTL, ""},
+		{"POST", "/leases", "", `{"ttl":30,"id":"a"}`, 400, api.CodeInvalidTTL, ""},
+		{"POST", "/leases", "", `{"ttl":946080001}`, 400, api.CodeInvalidTTL, ""},
+		{"DELETE", "/leases/a", "", "", 400, api.CodeInvalidLease, ""},
+		{"POST", "/leases/0/keepalive", "", "", 400, api.CodeInvalidLease, ""},
+		{"GET", "/leases/-1", "", "", 400, api.CodeInvalidLease, ""},
+		{"GET", "/leases/", "", "", 404, api.CodeNotFound, ""},
 	})
 }
 
@@ -68,7 +69,7 @@ func TestLeaseListingsWaitForMemory(t *testing.T) {
 				t.Fatal("the memory is still reserved")
 			}
 			w := call(h, "GET", target, "")
-			wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+			wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeBusy)
 			release()
 			if w := call(h, "GET", target, ""); w.Code != 200 || !json.Valid(w.Body.Bytes()) {
 				t.Errorf("%s: got %d %s", target, w.Code, w.Body)
@@ -93,5 +94,5 @@ func TestRelayedListingWaitsForMemory(t *testing.T) {
 		t.Fatal("the memory is still reserved")
 	}
 	w := call(h, "GET", "/leases?consistency=leader", "")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeBusy)
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/service"
 )
@@ -20,7 +21,7 @@ func rateLimitFailure(err *ratelimit.ExceededError) *failure {
 		setting = "max_requests_at_once"
 	}
 	return &failure{
-		status: http.StatusTooManyRequests, code: codeTooManyRequests, after: err.After,
+		status: http.StatusTooManyRequests, code: api.CodeTooManyRequests, after: err.After,
 		detail: fmt.Sprintf("%v (the setting %s); nothing was changed: try again later", err, setting),
 	}
 }
@@ -95,7 +96,7 @@ func (m memory) reserve(w *response, r *http.Request, n int) error {
 		defer cancel()
 		if m.free.Acquire(ctx, size) != nil {
 			return &failure{
-				status: http.StatusServiceUnavailable, code: codeBusy, retry: true,
+				status: http.StatusServiceUnavailable, code: api.CodeBusy, retry: true,
 				detail: "the node has reached its memory limit for requests in flight; nothing was changed, try again soon",
 			}
 		}

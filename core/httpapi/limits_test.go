@@ -53,7 +53,7 @@ func TestRequestsPerSecond(t *testing.T) {
 				t.Fatalf("request %d was answered %d %s, want %d", i, w.Code, w.Body, want)
 			}
 			if want == 429 {
-				wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, codeTooManyRequests)
+				wantProblem(t, w.Code, w.Header(), w.Body.String(), 429, api.CodeTooManyRequests)
 				if got := w.Header().Get("Retry-After"); got != "1" {
 					t.Errorf("it is to come back after %q", got)
 				}
@@ -92,7 +92,7 @@ func TestRequestsAtOnce(t *testing.T) {
 	writing.Go(func() { callServer(t, "PUT", s.URL+"/key/a", "1") })
 	<-begun
 	resp, body := callServer(t, "PUT", s.URL+"/key/b", "1")
-	wantProblem(t, resp.StatusCode, resp.Header, body, 429, codeTooManyRequests)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 429, api.CodeTooManyRequests)
 	watching, err := http.Get(s.URL + "/watch?prefix=")
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestRequestsAtOnce(t *testing.T) {
 		t.Errorf("a watch is answered %d", watching.StatusCode)
 	}
 	resp, body = callServer(t, "GET", s.URL+"/watch?prefix=&wait=1ms", "")
-	wantProblem(t, resp.StatusCode, resp.Header, body, 429, codeTooManyRequests)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 429, api.CodeTooManyRequests)
 	_ = watching.Body.Close()
 	for begun := time.Now(); resp.StatusCode != http.StatusOK; resp, body = callServer(t, "GET", s.URL+"/watch?prefix=&wait=1ms", "") {
 		if time.Since(begun) > time.Minute {
@@ -145,7 +145,7 @@ func TestStreamIsLimited(t *testing.T) {
 	}
 	for range 3 {
 		r := do("PUT")
-		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), 429, codeTooManyRequests)
+		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), 429, api.CodeTooManyRequests)
 		if r.Fields.Header().Get("Retry-After") == "" {
 			t.Error("Retry-After is missing")
 		}
@@ -261,7 +261,7 @@ func TestUploadsAreBounded(t *testing.T) {
 			t.Fatalf("upload %d of %d: got %s %s, want %d", i, fits, resp.Status, text, want)
 		}
 		if want != http.StatusOK {
-			wantProblem(t, resp.StatusCode, resp.Header, string(text), want, codeBusy)
+			wantProblem(t, resp.StatusCode, resp.Header, string(text), want, api.CodeBusy)
 			if resp.Header.Get("Retry-After") == "" {
 				t.Error("it does not say when to try again")
 			}
@@ -358,7 +358,7 @@ func TestUnpackedValuesAreBounded(t *testing.T) {
 		t.Errorf("a plain value: got %d %s", w.Code, w.Body)
 	}
 	w := call(h, "GET", "/key/packed?raw", "")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeBusy)
 	h.memory.free.Release(h.memory.limit)
 	if w := call(h, "GET", "/key/packed?raw", ""); w.Code != http.StatusOK || w.Body.Len() != 1<<20 {
 		t.Errorf("a packed value: got %d with %d bytes", w.Code, w.Body.Len())
@@ -376,7 +376,7 @@ func TestLargeAnswersAreBounded(t *testing.T) {
 		t.Fatal("it is held already")
 	}
 	w := call(h, "GET", "/key/a", "")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeBusy)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeBusy)
 	h.memory.free.Release(h.memory.limit)
 	if w := call(h, "GET", "/key/a", ""); w.Code != http.StatusOK {
 		t.Errorf("got %d %s", w.Code, w.Body)

@@ -109,7 +109,7 @@ func parseListing(query string) (l listing, err error) {
 		return l, p.err
 	}
 	if l.countOnly {
-		return l, badRequest(codeInvalidParameter, "count_only counts all keys of a range: leave the cursor out")
+		return l, badRequest(api.CodeInvalidParameter, "count_only counts all keys of a range: leave the cursor out")
 	}
 	c, err := parseCursor(p.text("cursor"))
 	if err != nil {
@@ -117,7 +117,7 @@ func parseListing(query string) (l listing, err error) {
 	}
 	named := p.has("prefix") || p.has("from") || p.has("to")
 	if named && (l.To != c.rest.To || !l.Contains(c.rest.From)) || l.Revision != 0 && l.Revision != c.revision {
-		return l, badRequest(codeInvalidCursor, "the cursor belongs to another listing: give the same range and revision with it, or neither")
+		return l, badRequest(api.CodeInvalidCursor, "the cursor belongs to another listing: give the same range and revision with it, or neither")
 	}
 	l.Range, l.Revision, l.atLeast = c.rest, c.revision, c.revision
 	return l, p.err
@@ -205,11 +205,11 @@ func historyFailure(err error) error {
 	switch {
 	case errors.As(err, &compacted):
 		return &failure{
-			status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
+			status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest,
 			detail: err.Error() + ": read a newer revision or the latest, and restart any listing",
 		}
 	case errors.Is(err, fsm.ErrFutureRevision):
-		return badRequest(codeFutureRevision, "%v of this node: give min_revision, too, to wait for it", err)
+		return badRequest(api.CodeFutureRevision, "%v of this node: give min_revision, too, to wait for it", err)
 	}
 	return err
 }
@@ -249,7 +249,7 @@ func (c cursor) String() string {
 }
 
 func parseCursor(s string) (cursor, error) {
-	invalid := badRequest(codeInvalidCursor, "invalid cursor %s: restart the listing without it", quote(s))
+	invalid := badRequest(api.CodeInvalidCursor, "invalid cursor %s: restart the listing without it", quote(s))
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) == 0 || b[0] != cursorVersion {
 		return cursor{}, invalid
@@ -433,7 +433,7 @@ func listingFailure(l listing, err error) error {
 		return historyFailure(err)
 	}
 	return &failure{
-		status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
+		status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest,
 		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB, too many listings are in progress, or the cluster is restored. Restart the listing and read its pages sooner",
 			l.Revision, listingIdleTimeout, fsm.KeptBytes>>20),
 	}

@@ -40,11 +40,11 @@ func TestListKeys(t *testing.T) {
 		{"GET", "/keys?from=c&to=a", "", "", 200, `{"revision":2,"items":[]}`, ""},
 		{"DELETE", "/keys?from=c&to=a", "", "", 200, `{"revision":2,"deleted":0}`, ""},
 		{"DELETE", "/keys?prefix=b", "", "", 200, `{"revision":3,"deleted":2}`, ""},
-		{"DELETE", "/keys?from=&to=", "", "", 400, codeInvalidParameter, ""},
-		{"DELETE", "/keys?from=&to=&all=false", "", "", 400, codeInvalidParameter, ""},
-		{"DELETE", "/keys?prefix=a&all", "", "", 400, codeInvalidParameter, ""},
-		{"DELETE", "/history?from=&to=", "", "", 400, codeInvalidParameter, ""},
-		{"POST", "/revert?from=&to=", "", `{"to_revision":0}`, 400, codeInvalidParameter, ""},
+		{"DELETE", "/keys?from=&to=", "", "", 400, api.CodeInvalidParameter, ""},
+		{"DELETE", "/keys?from=&to=&all=false", "", "", 400, api.CodeInvalidParameter, ""},
+		{"DELETE", "/keys?prefix=a&all", "", "", 400, api.CodeInvalidParameter, ""},
+		{"DELETE", "/history?from=&to=", "", "", 400, api.CodeInvalidParameter, ""},
+		{"POST", "/revert?from=&to=", "", `{"to_revision":0}`, 400, api.CodeInvalidParameter, ""},
 		{"DELETE", "/keys?from=&to=&all", "", "", 200, `{"revision":4,"deleted":2}`, ""},
 		{"GET", "/keys?count_only&rev=2", "", "", 200, `{"revision":2,"items":[],"count":4}`, ""},
 	})
@@ -67,12 +67,12 @@ func TestNewestKeys(t *testing.T) {
 		run(t, h, []step{{"GET", "/keys?prefix=q/&" + query, "", "", 200, `{"revision":4,"items":[` + want + `]}`, ""}})
 	}
 	for query, code := range map[string]string{
-		"newest_before=0&keys_only":               codeInvalidParameter,
-		"newest_before=5":                         codeInvalidParameter,
-		"newest_before=5&keys_only&count_only":    codeInvalidParameter,
-		"newest_before=5&keys_only&limit=11":      codeInvalidParameter,
-		"newest_before=5&keys_only&cursor=AQEBYQ": codeInvalidParameter,
-		"newest_before=5&keys_only&rev=9":         codeFutureRevision,
+		"newest_before=0&keys_only":               api.CodeInvalidParameter,
+		"newest_before=5":                         api.CodeInvalidParameter,
+		"newest_before=5&keys_only&count_only":    api.CodeInvalidParameter,
+		"newest_before=5&keys_only&limit=11":      api.CodeInvalidParameter,
+		"newest_before=5&keys_only&cursor=AQEBYQ": api.CodeInvalidParameter,
+		"newest_before=5&keys_only&rev=9":         api.CodeFutureRevision,
 	} {
 		run(t, h, []step{{"GET", "/keys?" + query, "", "", 400, code, ""}})
 	}
@@ -128,7 +128,7 @@ func TestCompactedRevision(t *testing.T) {
 	}
 	for _, target := range []string{"/key/a?rev=1", "/keys?rev=1", "/keys?rev=1&count_only", "/keys?cursor=" + cursor{1, fsm.Range{From: "a"}}.String()} {
 		w := call(h, "GET", target, "")
-		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, codeCompacted); p.OldestRevision < 2 {
+		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, api.CodeCompacted); p.OldestRevision < 2 {
 			t.Errorf("%s: oldest revision %d", target, p.OldestRevision)
 		}
 	}
@@ -142,37 +142,37 @@ func TestBadListings(t *testing.T) {
 		t.Errorf("a cursor with its own range: %d %s", w.Code, w.Body)
 	}
 	for target, code := range map[string]string{
-		"/keys?limit=0":                        codeInvalidParameter,
-		"/keys?limit=-1":                       codeInvalidParameter,
-		"/keys?limit=10001":                    codeInvalidParameter,
-		"/keys?limit=x":                        codeInvalidParameter,
-		"/keys?limit=1&limit=2":                codeInvalidParameter,
-		"/keys?keys_only=maybe":                codeInvalidParameter,
-		"/keys?prefix=a&from=a":                codeInvalidParameter,
-		"/keys?rev=-1":                         codeInvalidParameter,
-		"/keys?rev=9":                          codeFutureRevision,
-		"/keys?count_only&rev=9":               codeFutureRevision,
-		"/keys?max_stale=1":                    codeInvalidParameter,
-		"/keys?consistency=strict":             codeUnsupportedConsistency,
-		"/keys?sort=key":                       codeUnsupportedParameter,
-		"/keys?cursor=":                        codeInvalidCursor,
-		"/keys?cursor=AAAA":                    codeInvalidCursor,
-		"/keys?cursor=*":                       codeInvalidCursor,
-		"/keys?cursor=AQ":                      codeInvalidCursor,
-		"/keys?cursor=AQEBYQ%3D%3D":            codeInvalidCursor,
-		"/keys?prefix=c&cursor=" + cursorOfB:   codeInvalidCursor,
-		"/keys?from=b&cursor=" + cursorOfB:     codeInvalidCursor,
-		"/keys?rev=2&cursor=" + cursorOfB:      codeInvalidCursor,
-		"/keys?count_only&cursor=" + cursorOfB: codeInvalidParameter,
+		"/keys?limit=0":                        api.CodeInvalidParameter,
+		"/keys?limit=-1":                       api.CodeInvalidParameter,
+		"/keys?limit=10001":                    api.CodeInvalidParameter,
+		"/keys?limit=x":                        api.CodeInvalidParameter,
+		"/keys?limit=1&limit=2":                api.CodeInvalidParameter,
+		"/keys?keys_only=maybe":                api.CodeInvalidParameter,
+		"/keys?prefix=a&from=a":                api.CodeInvalidParameter,
+		"/keys?rev=-1":                         api.CodeInvalidParameter,
+		"/keys?rev=9":                          api.CodeFutureRevision,
+		"/keys?count_only&rev=9":               api.CodeFutureRevision,
+		"/keys?max_stale=1":                    api.CodeInvalidParameter,
+		"/keys?consistency=strict":             api.CodeUnsupportedConsistency,
+		"/keys?sort=key":                       api.CodeUnsupportedParameter,
+		"/keys?cursor=":                        api.CodeInvalidCursor,
+		"/keys?cursor=AAAA":                    api.CodeInvalidCursor,
+		"/keys?cursor=*":                       api.CodeInvalidCursor,
+		"/keys?cursor=AQ":                      api.CodeInvalidCursor,
+		"/keys?cursor=AQEBYQ%3D%3D":            api.CodeInvalidCursor,
+		"/keys?prefix=c&cursor=" + cursorOfB:   api.CodeInvalidCursor,
+		"/keys?from=b&cursor=" + cursorOfB:     api.CodeInvalidCursor,
+		"/keys?rev=2&cursor=" + cursorOfB:      api.CodeInvalidCursor,
+		"/keys?count_only&cursor=" + cursorOfB: api.CodeInvalidParameter,
 	} {
 		run(t, h, []step{{"GET", target, "", "", 400, code, ""}})
 	}
 	for _, query := range []string{"", "?prefix=", "?from=a", "?to=a", "?prefix=a&from=a&to=b", "?prefix=a&prefix=b"} {
-		run(t, h, []step{{"DELETE", "/keys" + query, "", "", 400, codeInvalidParameter, ""}})
+		run(t, h, []step{{"DELETE", "/keys" + query, "", "", 400, api.CodeInvalidParameter, ""}})
 	}
 	run(t, h, []step{
-		{"DELETE", "/keys?prefix=a&limit=1", "", "", 400, codeUnsupportedParameter, ""},
-		{"POST", "/keys", "", "", 405, codeMethodNotAllowed, ""},
+		{"DELETE", "/keys?prefix=a&limit=1", "", "", 400, api.CodeUnsupportedParameter, ""},
+		{"POST", "/keys", "", "", 405, api.CodeMethodNotAllowed, ""},
 	})
 }
 
@@ -246,7 +246,7 @@ func TestFolders(t *testing.T) {
 		}
 	}
 	for _, query := range []string{"prefix=&delimiter=&keys_only", "delimiter=/&keys_only", "prefix=&delimiter=/", "prefix=&delimiter=/&keys_only&count_only", "prefix=&delimiter=/&keys_only&newest_before=2"} {
-		run(t, h, []step{{"GET", "/keys?" + query, "", "", 400, codeInvalidParameter, ""}})
+		run(t, h, []step{{"GET", "/keys?" + query, "", "", 400, api.CodeInvalidParameter, ""}})
 	}
 }
 
@@ -336,7 +336,7 @@ func TestListingKeepsItsRevision(t *testing.T) {
 		}
 		time.Sleep(listingIdleTimeout + time.Second)
 		w := call(h, "GET", "/keys?limit=3"+first, "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, codeCompacted)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, api.CodeCompacted)
 	})
 }
 
@@ -379,7 +379,7 @@ func TestListingContinuesAtAnotherNode(t *testing.T) {
 	other.write("new")
 	target := goesOn.URL + "/keys?consistency=linearizable&min_revision=5&limit=1&cursor=" + page.Cursor
 	resp, body := callServer(t, "GET", target, "")
-	wantProblem(t, resp.StatusCode, resp.Header, body, 410, codeCompacted) // it knows no other member
+	wantProblem(t, resp.StatusCode, resp.Header, body, 410, api.CodeCompacted) // it knows no other member
 	dead := node.Member{Peer: node.Peer{ID: "n0", HTTPAddr: "127.0.0.1:1"}}
 	other.members = []node.Member{dead, {Peer: node.Peer{ID: "n2", HTTPAddr: addr(goesOn)}}, {Peer: *at("n1", began)}}
 	resp, body = callServer(t, "GET", target, "")

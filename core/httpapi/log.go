@@ -12,8 +12,6 @@ import (
 )
 
 const (
-	codeLogGone = "log_gone" // 410: this node's log does not have the requested entry
-
 	pathLogBase = "/log/base"
 
 	// logPageBytes is the size of entries after which a response ends. An archiver holds several copies of them.
@@ -39,7 +37,7 @@ func (h *Handler) getLog(w *response, r *http.Request, a logArgs, _ readInfo) er
 	}
 	c, err := h.node.Committed(r.Context(), a.after, logPageBytes)
 	if errors.Is(err, node.ErrLogGone) {
-		return &failure{status: http.StatusGone, code: codeLogGone, detail: err.Error() + ": ask another member, or start again from a new base"}
+		return &failure{status: http.StatusGone, code: api.CodeLogGone, detail: err.Error() + ": ask another member, or start again from a new base"}
 	}
 	if err != nil {
 		return readFailure(err)

@@ -44,11 +44,11 @@ func TestLogin(t *testing.T) {
 				t.Errorf("the end: got %d %s %v", resp.StatusCode, body, resp.Header)
 			}
 			resp, body = askAs(t, at, "GET", "/key/a", sent, "")
-			if wantProblem(t, resp.StatusCode, resp.Header, body, 401, codeUnauthorized); !strings.Contains(resp.Header.Get("Set-Cookie"), "Max-Age=0") {
+			if wantProblem(t, resp.StatusCode, resp.Header, body, 401, api.CodeUnauthorized); !strings.Contains(resp.Header.Get("Set-Cookie"), "Max-Age=0") {
 				t.Error("the browser is not told to forget the login")
 			}
 			resp, body = askAs(t, at, "POST", "/login", "", `{"name":"anna","password":"wrong"}`)
-			wantProblem(t, resp.StatusCode, resp.Header, body, 401, codeUnauthorized)
+			wantProblem(t, resp.StatusCode, resp.Header, body, 401, api.CodeUnauthorized)
 		})
 	}
 }
@@ -124,9 +124,9 @@ func TestAPITokenCreatesNoToken(t *testing.T) {
 func TestLoginBodyIsLimited(t *testing.T) {
 	s := newSecured(t)
 	resp, body := askAs(t, s.atLeader, "POST", "/login", "", `{"name":"anna","password":"`+strings.Repeat("x", maxLogin)+`"}`)
-	wantProblem(t, resp.StatusCode, resp.Header, body, 413, codeBodyTooLarge)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 413, api.CodeBodyTooLarge)
 	resp, body = askAs(t, s.atLeader, "POST", "/login", "", `{"name":"anna","password":"`+strings.Repeat(`\u0061`, 4096)+`"}`)
-	wantProblem(t, resp.StatusCode, resp.Header, body, 401, codeUnauthorized)
+	wantProblem(t, resp.StatusCode, resp.Header, body, 401, api.CodeUnauthorized)
 }
 
 // Users can change their own password if they know it, and root can change any.
@@ -243,12 +243,12 @@ func TestEnablingAccessControl(t *testing.T) {
 		prepare func(s *secured, o *Options)
 		code    string
 	}{
-		"without certificates of nodes": {func(_ *secured, o *Options) { o.PeerNode = nil }, codeNotSecured},
-		"without passwords":             {func(_ *secured, o *Options) { o.Credentials = nil }, codeNotSecured},
+		"without certificates of nodes": {func(_ *secured, o *Options) { o.PeerNode = nil }, api.CodeNotSecured},
+		"without passwords":             {func(_ *secured, o *Options) { o.Credentials = nil }, api.CodeNotSecured},
 		"with a root who has no way in": {func(s *secured, _ *Options) {
 			s.change(t, command.RevokeTokens(s.Access().Tokens()[0].GetId()))
-		}, codeNoRoot},
-		"without root": {func(s *secured, _ *Options) { s.change(t, command.DeleteUser("root")) }, codeNoRoot},
+		}, api.CodeNoRoot},
+		"without root": {func(s *secured, _ *Options) { s.change(t, command.DeleteUser("root")) }, api.CodeNoRoot},
 		"as it is":     {func(*secured, *Options) {}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -279,31 +279,31 @@ func TestRefusedChanges(t *testing.T) {
 		status               int
 		code                 string
 	}{
-		{"POST", "/users", `{"name":"root "}`, 400, codeInvalidName},
-		{"POST", "/users", `{"name":"anna"}`, 409, codeUserExists},
-		{"POST", "/users", `{"name":"carl","roles":["nothing"]}`, 404, codeRoleNotFound},
-		{"POST", "/users", `{"nome":"carl"}`, 400, codeUnknownField},
-		{"POST", "/users", ``, 400, codeMalformedJSON},
-		{"POST", "/users", `[]`, 400, codeInvalidType},
-		{"GET", "/users/carl", ``, 404, codeUserNotFound},
-		{"DELETE", "/users/carl", ``, 404, codeUserNotFound},
-		{"DELETE", "/users/root", ``, 409, codeNoRoot},
-		{"PUT", "/users/anna/roles/none", ``, 404, codeRoleNotFound},
-		{"POST", "/roles", `{"name":"a"}`, 409, codeRoleExists},
-		{"POST", "/roles", `{"name":"b","rights":["everything"]}`, 400, codeInvalidPermission},
-		{"POST", "/roles", `{"name":"b","permissions":[{"access":"all","key":"a"}]}`, 400, codeInvalidPermission},
-		{"POST", "/roles/root/grant", `{"right":"backup"}`, 409, codeRootRole},
-		{"POST", "/roles/a/grant", `{}`, 400, codeMissingField},
-		{"POST", "/roles/a/revoke", `{"right":"backup"}`, 404, codePermissionNotFound},
-		{"POST", "/tokens", `{"kind":"login"}`, 400, codeInvalidParameter},
-		{"POST", "/tokens", `{"ttl":99999999999}`, 400, codeInvalidTTL},
-		{"POST", "/tokens", `{"user":"carl"}`, 404, codeUserNotFound},
-		{"DELETE", "/tokens/a", ``, 404, codeTokenNotFound},
-		{"DELETE", "/tokens/999", ``, 404, codeTokenNotFound},
-		{"PATCH", "/access", `{}`, 400, codeMissingField},
-		{"DELETE", "/login", ``, 400, codeNoLogin},
-		{"GET", "/users//roles/a", ``, 404, codeNotFound},
-		{"GET", "/users/", ``, 404, codeNotFound},
+		{"POST", "/users", `{"name":"root "}`, 400, api.CodeInvalidName},
+		{"POST", "/users", `{"name":"anna"}`, 409, api.CodeUserExists},
+		{"POST", "/users", `{"name":"carl","roles":["nothing"]}`, 404, api.CodeRoleNotFound},
+		{"POST", "/users", `{"nome":"carl"}`, 400, api.CodeUnknownField},
+		{"POST", "/users", ``, 400, api.CodeMalformedJSON},
+		{"POST", "/users", `[]`, 400, api.CodeInvalidType},
+		{"GET", "/users/carl", ``, 404, api.CodeUserNotFound},
+		{"DELETE", "/users/carl", ``, 404, api.CodeUserNotFound},
+		{"DELETE", "/users/root", ``, 409, api.CodeNoRoot},
+		{"PUT", "/users/anna/roles/none", ``, 404, api.CodeRoleNotFound},
+		{"POST", "/roles", `{"name":"a"}`, 409, api.CodeRoleExists},
+		{"POST", "/roles", `{"name":"b","rights":["everything"]}`, 400, api.CodeInvalidPermission},
+		{"POST", "/roles", `{"name":"b","permissions":[{"access":"all","key":"a"}]}`, 400, api.CodeInvalidPermission},
+		{"POST", "/roles/root/grant", `{"right":"backup"}`, 409, api.CodeRootRole},
+		{"POST", "/roles/a/grant", `{}`, 400, api.CodeMissingField},
+		{"POST", "/roles/a/revoke", `{"right":"backup"}`, 404, api.CodePermissionNotFound},
+		{"POST", "/tokens", `{"kind":"login"}`, 400, api.CodeInvalidParameter},
+		{"POST", "/tokens", `{"ttl":99999999999}`, 400, api.CodeInvalidTTL},
+		{"POST", "/tokens", `{"user":"carl"}`, 404, api.CodeUserNotFound},
+		{"DELETE", "/tokens/a", ``, 404, api.CodeTokenNotFound},
+		{"DELETE", "/tokens/999", ``, 404, api.CodeTokenNotFound},
+		{"PATCH", "/access", `{}`, 400, api.CodeMissingField},
+		{"DELETE", "/login", ``, 400, api.CodeNoLogin},
+		{"GET", "/users//roles/a", ``, 404, api.CodeNotFound},
+		{"GET", "/users/", ``, 404, api.CodeNotFound},
 	} {
 		resp, body := askAs(t, s.elsewhere, c.method, c.target, s.bearer["root"], c.body)
 		if p := wantProblem(t, resp.StatusCode, resp.Header, body, c.status, c.code); t.Failed() {

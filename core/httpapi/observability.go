@@ -45,7 +45,7 @@ func (h *Handler) getReady(w *response, _ *http.Request, _ string) error {
 // getMetrics delegates to Options.Metrics.
 func (h *Handler) getMetrics(w *response, r *http.Request, _ string) error {
 	if h.opts.Metrics == nil {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no metrics"}
+		return &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: "this node has no metrics"}
 	}
 	h.setCommon(w.Header())
 	h.opts.Metrics.ServeHTTP(w, r.WithContext(withViewer(r.Context(), w.streamCaller()))) // a scrape that times out outlives w
@@ -94,7 +94,7 @@ func (h *Handler) Activity() Activity {
 // getDiagnostics returns the result of Options.Diagnose, plus the node's id and timestamps.
 func (h *Handler) getDiagnostics(w *response, r *http.Request, _ string) error {
 	if h.opts.Diagnose == nil {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no diagnostics"}
+		return &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: "this node has no diagnostics"}
 	}
 	received := h.opts.Now()
 	d := h.opts.Diagnose(r.Context())
@@ -115,7 +115,7 @@ func (h *Handler) getDiagnostics(w *response, r *http.Request, _ string) error {
 // metrics permission get no data that is derived from metrics.
 func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	if h.opts.Overview == nil {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no cluster overview"}
+		return &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: "this node has no cluster overview"}
 	}
 	overview := h.opts.Overview(withViewer(r.Context(), &w.caller), w.caller.Meets(access.NeedsMetrics) == nil)
 	overview.NodeID = h.node.ID()
@@ -235,7 +235,7 @@ func (h *Handler) audit(w *response, r *http.Request) {
 		e.Kind = audit.LoginFailed
 	case w.status == http.StatusUnauthorized, w.status == http.StatusForbidden, w.status == http.StatusTooManyRequests:
 		e.Kind = audit.Refused
-	case !managed, w.code == codeKeyExpired: // the latter only gives a client the count to send its request with
+	case !managed, w.code == api.CodeIdempotencyKeyExpired: // the latter only gives a client the count to send its request with
 		return
 	case w.status < http.StatusBadRequest, w.status == http.StatusGatewayTimeout: // after a timeout, the change may have been applied
 		e.Kind = audit.Changed

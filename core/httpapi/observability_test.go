@@ -170,16 +170,16 @@ func TestTrace(t *testing.T) {
 	atLeader.expect(t)
 
 	ask(http.MethodPut, "/key/a?x=1", "p")
-	atFollower.expect(t, "p PUT /key/{key}", TraceEnd{Status: http.StatusBadRequest, Code: codeUnsupportedParameter})
+	atFollower.expect(t, "p PUT /key/{key}", TraceEnd{Status: http.StatusBadRequest, Code: api.CodeUnsupportedParameter})
 
 	ask(http.MethodGet, "/key/a?consistency=linearizable", "p")
-	atFollower.expect(t, "p GET /key/{key}", node.ReadLinearizable, TraceEnd{Status: http.StatusNotFound, Code: codeKeyNotFound})
+	atFollower.expect(t, "p GET /key/{key}", node.ReadLinearizable, TraceEnd{Status: http.StatusNotFound, Code: api.CodeKeyNotFound})
 	atLeader.expect(t)
 
 	// A handler that still had a connection to a closed leader might send on it, with an unknown outcome.
 	s = serve(t, follower, Options{Trace: atFollower.trace(), Dial: refuseConn})
 	ask(http.MethodPut, "/key/a", "p")
-	atFollower.expect(t, "p PUT /key/{key}", 0, true, TraceEnd{Status: http.StatusServiceUnavailable, Code: codeLeaderUnreachable})
+	atFollower.expect(t, "p PUT /key/{key}", 0, true, TraceEnd{Status: http.StatusServiceUnavailable, Code: api.CodeLeaderUnreachable})
 }
 
 // On a stream, only sampled operations are served individually and traced.

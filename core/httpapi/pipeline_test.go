@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -23,19 +24,19 @@ func TestOrderOfSteps(t *testing.T) {
 		method, target, body string
 		want                 string
 	}{
-		{"method before query", Reject, elsewhere, "PATCH", "/key/a?x", "", codeMethodNotAllowed},
-		{"query before arguments", Reject, elsewhere, "PUT", "/key/a?x&lease=x", "", codeUnsupportedParameter},
-		{"arguments before referral", Reject, elsewhere, "PUT", "/key/a?lease=x", "", codeInvalidLease},
-		{"restore id before referral", Reject, elsewhere, "POST", "/restore/x", "{", codeInvalidParameter},
-		{"referral before body", Reject, elsewhere, "POST", "/key", "{", codeNotLeader},
-		{"no leader before body", Reject, nil, "POST", "/key", "{", codeNoLeader},
-		{"body before proxying", Proxy, nil, "POST", "/key", "{", codeMalformedJSON},
-		{"users are always proxied", Reject, elsewhere, "POST", "/users", "{", codeMalformedJSON},
-		{"lease id before referral", Reject, elsewhere, "DELETE", "/leases/x", "", codeInvalidLease},
-		{"lease is referred", Reject, elsewhere, "DELETE", "/leases/1", "", codeNotLeader},
-		{"arguments before read level", Reject, elsewhere, "GET", "/key/a?rev=x&consistency=x", "", codeInvalidParameter},
-		{"read options before referral", Reject, elsewhere, "GET", "/key/a?consistency=leader&max_stale=x", "", codeInvalidParameter},
-		{"referral before read", Reject, elsewhere, "GET", "/key/a?consistency=leader", "", codeNotLeader},
+		{"method before query", Reject, elsewhere, "PATCH", "/key/a?x", "", api.CodeMethodNotAllowed},
+		{"query before arguments", Reject, elsewhere, "PUT", "/key/a?x&lease=x", "", api.CodeUnsupportedParameter},
+		{"arguments before referral", Reject, elsewhere, "PUT", "/key/a?lease=x", "", api.CodeInvalidLease},
+		{"restore id before referral", Reject, elsewhere, "POST", "/restore/x", "{", api.CodeInvalidParameter},
+		{"referral before body", Reject, elsewhere, "POST", "/key", "{", api.CodeNotLeader},
+		{"no leader before body", Reject, nil, "POST", "/key", "{", api.CodeNoLeader},
+		{"body before proxying", Proxy, nil, "POST", "/key", "{", api.CodeMalformedJSON},
+		{"users are always proxied", Reject, elsewhere, "POST", "/users", "{", api.CodeMalformedJSON},
+		{"lease id before referral", Reject, elsewhere, "DELETE", "/leases/x", "", api.CodeInvalidLease},
+		{"lease is referred", Reject, elsewhere, "DELETE", "/leases/1", "", api.CodeNotLeader},
+		{"arguments before read level", Reject, elsewhere, "GET", "/key/a?rev=x&consistency=x", "", api.CodeInvalidParameter},
+		{"read options before referral", Reject, elsewhere, "GET", "/key/a?consistency=leader&max_stale=x", "", api.CodeInvalidParameter},
+		{"referral before read", Reject, elsewhere, "GET", "/key/a?consistency=leader", "", api.CodeNotLeader},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := New(newFake("n1").follow(c.leader), Options{Forward: c.mode})

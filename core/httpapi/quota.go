@@ -16,10 +16,6 @@ import (
 )
 
 const (
-	codePrefixQuotaExceeded = "prefix_quota_exceeded" // 507: a prefix has reached its quota, or its share of the reserve
-	codeInvalidQuota        = "invalid_quota"         // 400: the prefix or the limits of a quota are invalid
-	codeQuotaNotFound       = "quota_not_found"       // 404: the prefix has no quota
-
 	defaultUsageParts = 20
 	maxUsageParts     = 500
 )
@@ -129,7 +125,7 @@ func (h *Handler) putQuota(_ *response, r *http.Request, prefix string, body []b
 		return proposal{}, err
 	}
 	if limits == (api.QuotaLimits{}) {
-		return proposal{}, badRequest(codeInvalidQuota, "a quota needs a limit above 0: send a JSON object such as %s, or use DELETE to remove the quota", example)
+		return proposal{}, badRequest(api.CodeInvalidQuota, "a quota needs a limit above 0: send a JSON object such as %s, or use DELETE to remove the quota", example)
 	}
 	return proposal{command: command.SetQuota([]byte(prefix), limits.MaxBytes, limits.MaxKeys), reply: func(w *response, _ fsm.Result) error {
 		q := api.Quota{Prefix: prefix, QuotaLimits: limits}

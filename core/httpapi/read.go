@@ -135,7 +135,7 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 }
 
 func noSuchKey(key string) *failure {
-	return &failure{status: http.StatusNotFound, code: codeKeyNotFound, detail: "there is no key " + quote(key)}
+	return &failure{status: http.StatusNotFound, code: api.CodeKeyNotFound, detail: "there is no key " + quote(key)}
 }
 
 // setReadHeaders sets the headers that say how fresh a read is. This is the hot path, so the
@@ -278,7 +278,7 @@ func (h *Handler) sendPart(w *response, r *http.Request, mediaType []string, val
 	http.ServeContent(part, req, "", time.Time{}, bytes.NewReader(value))
 	if part.none {
 		return &failure{
-			status: http.StatusRequestedRangeNotSatisfiable, code: codeRangeNotSatisfiable,
+			status: http.StatusRequestedRangeNotSatisfiable, code: api.CodeRangeNotSatisfiable,
 			detail: fmt.Sprintf("the value has %d bytes, and none of them are in the Range %s: request another range, such as bytes=0-99, or leave the header out", len(value), quote(r.Header[headerRange][0])),
 		}
 	}
@@ -372,7 +372,7 @@ func parseReadOptions(query string, defaultLevel node.Consistency) (node.ReadOpt
 	for _, name := range readParams {
 		for _, v := range values[name] {
 			if v != values[name][0] {
-				return o, badRequest(codeInvalidParameter, "duplicate query parameter %s with different values: give only one", name)
+				return o, badRequest(api.CodeInvalidParameter, "duplicate query parameter %s with different values: give only one", name)
 			}
 		}
 	}
@@ -382,17 +382,17 @@ func parseReadOptions(query string, defaultLevel node.Consistency) (node.ReadOpt
 	var err error
 	if v, ok := values["consistency"]; ok {
 		if o.Consistency, err = node.ParseConsistency(v[0]); err != nil {
-			return o, badRequest(codeUnsupportedConsistency, "consistency=%s is unknown: use stale, leader, linearizable or strong", url.QueryEscape(v[0]))
+			return o, badRequest(api.CodeUnsupportedConsistency, "consistency=%s is unknown: use stale, leader, linearizable or strong", url.QueryEscape(v[0]))
 		}
 	}
 	if v, ok := values["max_stale"]; ok {
 		if o.MaxStale, err = time.ParseDuration(v[0]); err != nil || o.MaxStale <= 0 {
-			return o, badRequest(codeInvalidParameter, "max_stale=%s is not a positive duration: give one with a unit, such as 2s or 500ms", url.QueryEscape(v[0]))
+			return o, badRequest(api.CodeInvalidParameter, "max_stale=%s is not a positive duration: give one with a unit, such as 2s or 500ms", url.QueryEscape(v[0]))
 		}
 	}
 	if v, ok := values["min_revision"]; ok {
 		if o.MinRevision, err = strconv.ParseUint(v[0], 10, 64); err != nil {
-			return o, badRequest(codeInvalidParameter, "min_revision=%s is not a revision: give a whole number, such as the Keyval-Revision of a write", url.QueryEscape(v[0]))
+			return o, badRequest(api.CodeInvalidParameter, "min_revision=%s is not a revision: give a whole number, such as the Keyval-Revision of a write", url.QueryEscape(v[0]))
 		}
 	}
 	return o, nil
@@ -411,22 +411,22 @@ func readFailure(err error) error {
 	case errors.As(err, &restored):
 		// Go clients of earlier releases reset their last seen revision only on this code.
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeRevisionNotReached, newest: &restored.Newest,
+			status: http.StatusServiceUnavailable, code: api.CodeRevisionNotReached, newest: &restored.Newest,
 			detail: err.Error() + ". Read without min_revision",
 		}
 	case errors.As(err, &leaderless) && !leaderless.Behind:
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeTooStale, retry: true,
+			status: http.StatusServiceUnavailable, code: api.CodeTooStale, retry: true,
 			detail: err.Error() + ": ask another node, or start members until a majority is up; without one, stop this node and save its data with keyval log backup",
 		}
 	case errors.Is(err, node.ErrNotCaughtUp):
-		code = codeNotCaughtUp
+		code = api.CodeNotCaughtUp
 	case errors.Is(err, node.ErrTooStale):
-		code = codeTooStale
+		code = api.CodeTooStale
 	case errors.Is(err, node.ErrRevisionNotReached):
-		code = codeRevisionNotReached
+		code = api.CodeRevisionNotReached
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, node.ErrUnknownOutcome):
-		code = codeReadTimeout
+		code = api.CodeReadTimeout
 		err = fmt.Errorf("the read could not be confirmed in time: %w", err)
 	default:
 		return err
@@ -438,7 +438,7 @@ func readFailure(err error) error {
 }
 
 // noQuorumCodes are the problems of a read that has reached no leader with a quorum.
-var noQuorumCodes = []string{codeNoLeader, codeNotLeader, codeLeaderUnreachable, codeLeaderAddressUnknown, codeReadTimeout}
+var noQuorumCodes = []string{api.CodeNoLeader, api.CodeNotLeader, api.CodeLeaderUnreachable, api.CodeLeaderAddressUnknown, api.CodeReadTimeout}
 
 // suggestStale adds the stale level to the error of a read that lacks a quorum, if this node would serve it.
 func (h *Handler) suggestStale(r *http.Request, err error) error {

@@ -90,7 +90,7 @@ func TestGetKeyBytes(t *testing.T) {
 func TestGetKeyMissing(t *testing.T) {
 	h := New(withKeys(nil), Options{})
 	w := call(h, "GET", "/key/nobody", "")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), 404, codeKeyNotFound)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 404, api.CodeKeyNotFound)
 	if got := w.Header().Get(api.HeaderRevision); got != "9" {
 		t.Errorf("%s: got %q, want 9", api.HeaderRevision, got)
 	}
@@ -108,7 +108,7 @@ func TestGetKeyBeforeCatchingUp(t *testing.T) {
 	for _, key := range []string{"a", "missing"} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/key/"+key, nil))
-		if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), codeNotCaughtUp) || w.Header().Get("Retry-After") == "" {
+		if w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), api.CodeNotCaughtUp) || w.Header().Get("Retry-After") == "" {
 			t.Errorf("%s: %d %s", key, w.Code, w.Body)
 		}
 	}
@@ -199,12 +199,12 @@ func TestRaw(t *testing.T) {
 		{"GET", "/key/a.html?r%61w=true&rev=1", "Accept: application/json", "", 200, page, `"1"`},
 		{"GET", "/key/a.html?raw=json", "Range: bytes=1-6", "", 206, "script", `"1"`},
 		{"GET", "/key/a.html?raw", `If-None-Match: "1"`, "", 304, "", `"1"`},
-		{"GET", "/key/a.html?raw=html", "", "", 400, codeInvalidParameter, ""},
-		{"PUT", "/key/a.html?raw=html", "", "x", 400, codeInvalidParameter, ""},
-		{"DELETE", "/key/a.html?raw=html", "", "", 400, codeInvalidParameter, ""},
-		{"POST", "/key/a.html?raw", "", "x", 405, codeMethodNotAllowed, ""},
-		{"GET", "/key/missing?raw", "", "", 404, codeKeyNotFound, ""},
-		{"GET", "/keys?raw", "", "", 400, codeUnsupportedParameter, ""},
+		{"GET", "/key/a.html?raw=html", "", "", 400, api.CodeInvalidParameter, ""},
+		{"PUT", "/key/a.html?raw=html", "", "x", 400, api.CodeInvalidParameter, ""},
+		{"DELETE", "/key/a.html?raw=html", "", "", 400, api.CodeInvalidParameter, ""},
+		{"POST", "/key/a.html?raw", "", "x", 405, api.CodeMethodNotAllowed, ""},
+		{"GET", "/key/missing?raw", "", "", 404, api.CodeKeyNotFound, ""},
+		{"GET", "/keys?raw", "", "", 400, api.CodeUnsupportedParameter, ""},
 	})
 	for query, want := range map[string]string{"raw": "application/octet-stream", "raw=json": "application/json"} {
 		for _, headers := range []string{"Accept: text/html", acceptBytes, "Range: bytes=0-7"} {
@@ -232,8 +232,8 @@ func TestRange(t *testing.T) {
 		{"GET", "/key/a", acceptBytes + "\nRange: bytes=2-4\nIf-None-Match: \"1\"", "", 304, "", `"1"`},
 		{"GET", "/key/a", acceptBytes + "\nRange: bytes=2-4\nIf-Match: \"7\"", "", 206, "234", `"1"`},
 		{"GET", "/key/a", acceptBytes + "\nRange: lines=2-4", "", 200, "0123456789", `"1"`},
-		{"GET", "/key/a", acceptBytes + "\nRange: bytes=10-", "", 416, codeRangeNotSatisfiable, ""},
-		{"GET", "/key/a", acceptBytes + "\nRange: bytes=x", "", 416, codeRangeNotSatisfiable, ""},
+		{"GET", "/key/a", acceptBytes + "\nRange: bytes=10-", "", 416, api.CodeRangeNotSatisfiable, ""},
+		{"GET", "/key/a", acceptBytes + "\nRange: bytes=x", "", 416, api.CodeRangeNotSatisfiable, ""},
 		{"GET", "/key/a", "Range: bytes=2-4", "", 200, `{"a":"0123456789"}`, `"01"`},
 		{"HEAD", "/key/a", acceptBytes + "\nRange: bytes=2-4", "", 200, "0123456789", `"1"`}, // net/http leaves the body out
 		{"GET", "/key/empty", acceptBytes + "\nRange: bytes=0-", "", 200, "", `"2"`},
@@ -277,19 +277,19 @@ func TestReadOptions(t *testing.T) {
 		{"min_revision=0", 0, node.ReadOptions{Consistency: node.ReadStale}, ""},
 		{"min_revision=0", node.ReadLinearizable, node.ReadOptions{Consistency: node.ReadLinearizable}, ""},
 
-		{"consistency=", 0, node.ReadOptions{}, codeUnsupportedConsistency},
-		{"consistency=perfect", 0, node.ReadOptions{}, codeUnsupportedConsistency},
-		{"consistency=Strong", 0, node.ReadOptions{}, codeUnsupportedConsistency},
-		{"consistency=stale&consistency=strong", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"max_stale=-2s", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"max_stale=0", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"max_stale=2", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"max_stale=", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"max_stale=1s&max_stale=2s", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"min_revision=-1", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"min_revision=1.5", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"min_revision=18446744073709551616", 0, node.ReadOptions{}, codeInvalidParameter},
-		{"min_revison=1", 0, node.ReadOptions{}, codeUnsupportedParameter},
+		{"consistency=", 0, node.ReadOptions{}, api.CodeUnsupportedConsistency},
+		{"consistency=perfect", 0, node.ReadOptions{}, api.CodeUnsupportedConsistency},
+		{"consistency=Strong", 0, node.ReadOptions{}, api.CodeUnsupportedConsistency},
+		{"consistency=stale&consistency=strong", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"max_stale=-2s", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"max_stale=0", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"max_stale=2", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"max_stale=", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"max_stale=1s&max_stale=2s", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"min_revision=-1", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"min_revision=1.5", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"min_revision=18446744073709551616", 0, node.ReadOptions{}, api.CodeInvalidParameter},
+		{"min_revison=1", 0, node.ReadOptions{}, api.CodeUnsupportedParameter},
 	} {
 		n := withKeys(map[string]string{"a": "1"})
 		w := call(New(n, Options{Consistency: c.byThat}), "GET", "/key/a?"+c.query, "")
@@ -342,13 +342,13 @@ func TestReadFailures(t *testing.T) {
 		err  error
 		code string
 	}{
-		{node.ErrNotCaughtUp, codeNotCaughtUp},
-		{node.ErrTooStale, codeTooStale},
-		{node.ErrRevisionNotReached, codeRevisionNotReached},
-		{node.ErrUnknownOutcome, codeReadTimeout},
-		{context.DeadlineExceeded, codeReadTimeout},
-		{node.ErrNoLeader, codeNoLeader},
-		{node.ErrClosed, codeShuttingDown},
+		{node.ErrNotCaughtUp, api.CodeNotCaughtUp},
+		{node.ErrTooStale, api.CodeTooStale},
+		{node.ErrRevisionNotReached, api.CodeRevisionNotReached},
+		{node.ErrUnknownOutcome, api.CodeReadTimeout},
+		{context.DeadlineExceeded, api.CodeReadTimeout},
+		{node.ErrNoLeader, api.CodeNoLeader},
+		{node.ErrClosed, api.CodeShuttingDown},
 	} {
 		n := withKeys(map[string]string{"a": "1"})
 		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, c.err }
@@ -374,9 +374,9 @@ func TestReadFailuresWithoutQuorum(t *testing.T) {
 	}
 	h := New(leaderless{n}, Options{})
 	for level := node.ReadStale; level <= node.ReadStrong; level++ {
-		want := []string{"no leader for 1m0s", codeNoLeader}
+		want := []string{"no leader for 1m0s", api.CodeNoLeader}
 		if level == node.ReadStale {
-			want = []string{"no leader for 1m0s", codeTooStale, "keyval log backup"}
+			want = []string{"no leader for 1m0s", api.CodeTooStale, "keyval log backup"}
 		}
 		got := call(h, "GET", "/key/a?consistency="+level.String(), "").Body.String()
 		for _, w := range want {
@@ -456,7 +456,7 @@ func TestMinRevisionEndsWithTheRequest(t *testing.T) {
 		return 0, node.ErrRevisionNotReached
 	}
 	w := call(New(n, Options{RequestTimeout: time.Millisecond}), "GET", "/key/a?min_revision=99", "")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, codeRevisionNotReached)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, api.CodeRevisionNotReached)
 }
 
 // Each linearizable read gets the whole timeout, although reads share their deadlines.
@@ -475,7 +475,7 @@ func TestLinearizableReadTimesOut(t *testing.T) {
 			reads.Go(func() {
 				began := time.Now()
 				w := call(h, "GET", "/key/a", "")
-				wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, codeReadTimeout)
+				wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, api.CodeReadTimeout)
 				if took := time.Since(began); took < time.Second || took > 1010*time.Millisecond {
 					t.Errorf("a read failed after %v, want a second", took)
 				}
@@ -513,7 +513,7 @@ func TestReadsReachTheLeader(t *testing.T) {
 
 		fs = serve(t, follower, Options{Consistency: level, Forward: Redirect})
 		resp, body := callServer(t, http.MethodGet, fs.URL+"/key/a", "")
-		wantProblem(t, resp.StatusCode, resp.Header, body, http.StatusTemporaryRedirect, codeNotLeader)
+		wantProblem(t, resp.StatusCode, resp.Header, body, http.StatusTemporaryRedirect, api.CodeNotLeader)
 		if got, want := resp.Header.Get("Location"), ls.URL+"/key/a?consistency="+level.String(); got != want {
 			t.Errorf("Location: got %s, want %s", got, want)
 		}
@@ -541,7 +541,7 @@ func TestFollowerAsksForTheReadIndex(t *testing.T) {
 	}
 	leader.readIndexErr = node.ErrNoLeader
 	resp, body = callServer(t, http.MethodGet, url+"/key/a?consistency=linearizable", "")
-	p := wantProblem(t, resp.StatusCode, resp.Header, body, http.StatusServiceUnavailable, codeLeaderUnreachable)
+	p := wantProblem(t, resp.StatusCode, resp.Header, body, http.StatusServiceUnavailable, api.CodeLeaderUnreachable)
 	if !strings.Contains(p.Detail, "503") {
 		t.Errorf("detail: %s", p.Detail)
 	}

@@ -38,7 +38,7 @@ func (p *parameters) has(name string) bool { return p.values.Has(name) }
 
 func (p *parameters) fail(format string, a ...any) {
 	if p.err == nil {
-		p.err = badRequest(codeInvalidParameter, format, a...)
+		p.err = badRequest(api.CodeInvalidParameter, format, a...)
 	}
 }
 
@@ -192,7 +192,7 @@ func noBody(w *response, r *http.Request) ([]byte, error) {
 	if w.route == pathHistory && !isRead(r) {
 		hint = "a purge has no dry run, but GET /history lists the changes of the same keys"
 	}
-	return nil, badRequest(codeUnsupportedBody, "%s %s takes no body: %s; nothing was changed", r.Method, w.route, hint)
+	return nil, badRequest(api.CodeUnsupportedBody, "%s %s takes no body: %s; nothing was changed", r.Method, w.route, hint)
 }
 
 // withoutBody returns serve for a call that takes no body.
@@ -241,12 +241,12 @@ func (h *Handler) readUpTo(w *response, r *http.Request, limit int, tooLarge fun
 func unreadable(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return &failure{
-			status: http.StatusRequestTimeout, code: codeRequestTimeout, closing: true,
+			status: http.StatusRequestTimeout, code: api.CodeRequestTimeout, closing: true,
 			detail: "timed out reading the body; nothing was changed",
 		}
 	}
 	return &failure{
-		status: http.StatusBadRequest, code: codeUnreadableBody, closing: true,
+		status: http.StatusBadRequest, code: api.CodeUnreadableBody, closing: true,
 		detail: "the body could not be read; nothing was changed: " + err.Error(),
 	}
 }
@@ -262,7 +262,7 @@ func (h *Handler) readJSON(w *response, r *http.Request) ([]byte, error) {
 
 func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, error) {
 	if bytes.HasPrefix(body, []byte("\xff\xfe")) || bytes.HasPrefix(body, []byte("\xfe\xff")) {
-		return nil, badRequest(codeMalformedJSON, "the body is UTF-16: send it as UTF-8")
+		return nil, badRequest(api.CodeMalformedJSON, "the body is UTF-16: send it as UTF-8")
 	}
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
 	if h.opts.Audit != nil && isAdminRequest(w.resource, r) {
@@ -272,7 +272,7 @@ func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, 
 }
 
 func (h *Handler) bodyTooLarge() error {
-	return tooLarge(codeBodyTooLarge, "the body is too large: the limit is %d bytes; send less at once, or raise the setting max_value_bytes with PATCH /settings", h.maxBody())
+	return tooLarge(api.CodeBodyTooLarge, "the body is too large: the limit is %d bytes; send less at once, or raise the setting max_value_bytes with PATCH /settings", h.maxBody())
 }
 
 // decodeObject decodes body into the struct that v points to. Its errors never quote values, which
@@ -281,7 +281,7 @@ func decodeObject(body []byte, v any, example string) error {
 	var known *failure
 	if err := checkJSON(body); errors.As(err, &known) {
 		plain := strings.TrimSuffix(known.detail, sendObject)
-		if known.code == codeMalformedJSON && strings.ContainsAny(plain, "'`\"") { // the reason quotes the body
+		if known.code == api.CodeMalformedJSON && strings.ContainsAny(plain, "'`\"") { // the reason quotes the body
 			plain, _, _ = strings.Cut(plain, ":")
 		}
 		return badRequest(known.code, "%s; send a JSON object such as %s", plain, example)
@@ -294,13 +294,13 @@ func decodeObject(body []byte, v any, example string) error {
 	case errors.As(err, &wrongType):
 		kind, _, quoted := strings.Cut(wrongType.Value, " ")
 		if quoted && kind == "number" { // the field takes other numbers
-			return badRequest(codeInvalidType, "%s is out of range or not a whole number: send a JSON object such as %s", wrongType.Field, example)
+			return badRequest(api.CodeInvalidType, "%s is out of range or not a whole number: send a JSON object such as %s", wrongType.Field, example)
 		}
-		return badRequest(codeInvalidType, "%s cannot be a JSON %s: send a JSON object such as %s", cmp.Or(wrongType.Field, "the body"), kind, example)
+		return badRequest(api.CodeInvalidType, "%s cannot be a JSON %s: send a JSON object such as %s", cmp.Or(wrongType.Field, "the body"), kind, example)
 	case strings.Contains(err.Error(), "unknown field"):
-		return badRequest(codeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
+		return badRequest(api.CodeUnknownField, "%s: this version does not support it; send a JSON object such as %s", strings.TrimPrefix(err.Error(), "json: "), example)
 	}
-	return badRequest(codeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have their own validation
+	return badRequest(api.CodeInvalidPermission, "%v: send a JSON object such as %s", err, example) // only permissions have their own validation
 }
 
 const sendObject = ": send a JSON object"
@@ -315,7 +315,7 @@ func checkJSON(body []byte) error {
 		return err
 	}
 	if n := jsoncheck.Measure(body).Elements; n > maxElements {
-		return badRequest(codeInvalidType, "the lists in the body have %d entries, which is more than this call accepts", n)
+		return badRequest(api.CodeInvalidType, "the lists in the body have %d entries, which is more than this call accepts", n)
 	}
 	return nil
 }
@@ -324,7 +324,7 @@ func checkJSON(body []byte) error {
 // fields.
 func checkSyntax(body []byte) error {
 	if jsoncheck.IsEmpty(body) {
-		return badRequest(codeMalformedJSON, "the body is empty"+sendObject)
+		return badRequest(api.CodeMalformedJSON, "the body is empty"+sendObject)
 	}
 	return jsonFailure(jsoncheck.Check(body))
 }
@@ -335,13 +335,13 @@ func jsonFailure(err error) error {
 	var duplicate *jsoncheck.DuplicateError
 	switch {
 	case errors.As(err, &syntax):
-		return badRequest(codeMalformedJSON, "malformed JSON at byte %d: %s", syntax.Offset, syntax.Reason)
+		return badRequest(api.CodeMalformedJSON, "malformed JSON at byte %d: %s", syntax.Offset, syntax.Reason)
 	case errors.As(err, &duplicate):
-		return badRequest(codeDuplicateField, "duplicate field %s: send it once", quote(duplicate.Name))
+		return badRequest(api.CodeDuplicateField, "duplicate field %s: send it once", quote(duplicate.Name))
 	case errors.As(err, new(*jsoncheck.NestingError)):
-		return tooLarge(codeTooManyOperations, "%v", err)
+		return tooLarge(api.CodeTooManyOperations, "%v", err)
 	case errors.Is(err, jsoncheck.ErrTooManyFields):
-		return badRequest(codeUnknownField, "an object has more fields than this call accepts")
+		return badRequest(api.CodeUnknownField, "an object has more fields than this call accepts")
 	}
 	return err
 }
@@ -352,13 +352,13 @@ func stepFailure(name string, err error) error {
 	reason := strings.TrimPrefix(err.Error(), "json: ")
 	switch {
 	case errors.As(err, &wrongType):
-		return badRequest(codeInvalidType, "%s: %s cannot be a JSON %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
+		return badRequest(api.CodeInvalidType, "%s: %s cannot be a JSON %s: %s", name, cmp.Or(wrongType.Field, "it"), wrongType.Value, txnExample)
 	case strings.EqualFold(reason, `unknown field "ttl"`): // without it, the key would be permanent
-		return badRequest(codeUnknownField, `%s has the %s: %s"lease": "ID"`, name, reason, expiryAdvice)
+		return badRequest(api.CodeUnknownField, `%s has the %s: %s"lease": "ID"`, name, reason, expiryAdvice)
 	case strings.HasPrefix(reason, "unknown field"):
-		return badRequest(codeUnknownField, "%s has the %s, which this version does not support: leave it out", name, reason)
+		return badRequest(api.CodeUnknownField, "%s has the %s, which this version does not support: leave it out", name, reason)
 	}
-	return badRequest(codeInvalidOperation, "%s: %s", name, reason)
+	return badRequest(api.CodeInvalidOperation, "%s: %s", name, reason)
 }
 
 const (

@@ -13,6 +13,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 )
 
@@ -63,49 +64,49 @@ func TestDecodeWriteRefuses(t *testing.T) {
 		fmt.Fprintf(many, `"k%d":"",`, i)
 	}
 	for name, c := range map[string]struct{ body, code, says string }{
-		"empty body":         {``, codeMalformedJSON, "empty"},
-		"only space":         {" \n", codeMalformedJSON, "empty"},
-		"a word":             {`nonsense`, codeMalformedJSON, "byte 0"},
-		"not JSON":           {`user1=batman`, codeMalformedJSON, "byte 0"},
-		"single quotes":      {`{'a':'b'}`, codeMalformedJSON, "byte 1"},
-		"cut short":          {`{"a":"b"`, codeMalformedJSON, "byte 8"},
-		"cut in a string":    {`{"a":"b`, codeMalformedJSON, "ends too early"},
-		"cut in an escape":   {`{"a":"\`, codeMalformedJSON, "ends too early"},
-		"no colon":           {`{"a" "b"}`, codeMalformedJSON, "':'"},
-		"no value":           {`{"a":}`, codeMalformedJSON, "value"},
-		"trailing comma":     {`{"a":"b",}`, codeMalformedJSON, "trailing comma"},
-		"trailing data":      {`{"a":"b"} x`, codeMalformedJSON, "one object"},
-		"two objects":        {`{"a":"b"}{"c":"d"}`, codeMalformedJSON, "one object"},
-		"byte order mark":    {"\ufeff{}", codeMalformedJSON, "byte 0"},
-		"array":              {`["a","b"]`, codeInvalidType, "an array"},
-		"string":             {`"a"`, codeInvalidType, "a string"},
-		"null":               {`null`, codeInvalidType, "null"},
-		"number value":       {`{"a":1}`, codeInvalidType, `"a" is a number`},
-		"negative value":     {`{"a":-1}`, codeInvalidType, "a number"},
-		"boolean value":      {`{"a":true}`, codeInvalidType, "a boolean"},
-		"null value":         {`{"a":null}`, codeInvalidType, "null"},
-		"object value":       {`{"a":{}}`, codeInvalidType, "an object"},
-		"array value":        {`{"a":[]}`, codeInvalidType, "an array"},
-		"second value wrong": {`{"a":"b","c":2}`, codeInvalidType, `"c"`},
-		"number as key":      {`{1:"a"}`, codeMalformedJSON, "must be a string"},
-		"duplicate":          {`{"a":"1","a":"2"}`, codeDuplicateKey, `"a"`},
-		"duplicate escaped":  {`{"a":"1","\u0061":"2"}`, codeDuplicateKey, `"a"`},
-		"duplicate of many":  {`{` + many.String() + `"k3":""}`, codeDuplicateKey, `"k3"`},
-		"empty object":       {`{}`, codeEmptyObject, "no keys"},
-		"empty key":          {`{"":"a"}`, codeEmptyKey, "one byte"},
-		"key too long":       {`{"` + strings.Repeat("k", 4097) + `":"v"}`, codeKeyTooLong, "4096"},
-		"value too large":    {`{"a":"` + strings.Repeat("v", 1<<20+1) + `"}`, codeValueTooLarge, "1048576"},
-		"invalid UTF-8":      {"{\"a\":\"\xff\"}", codeMalformedJSON, "UTF-8"},
-		"invalid UTF-8 key":  {"{\"\xc3\":\"b\"}", codeMalformedJSON, "UTF-8"},
-		"encoded surrogate":  {"{\"a\":\"\xed\xa0\x80\"}", codeMalformedJSON, "UTF-8"},
-		"lone high":          {`{"a":"\ud83d"}`, codeMalformedJSON, "surrogate"},
-		"lone low":           {`{"a":"\ude00"}`, codeMalformedJSON, "surrogate"},
-		"high, then other":   {`{"a":"\ud83d\u0041"}`, codeMalformedJSON, "surrogate"},
-		"pair reversed":      {`{"a":"\ude00\ud83d"}`, codeMalformedJSON, "surrogate"},
-		"short escape":       {`{"a":"\u12"}`, codeMalformedJSON, "invalid escape"},
-		"pair cut":           {`{"a":"\ud83d\u"}`, codeMalformedJSON, "surrogate"},
-		"unknown escape":     {`{"a":"\x41"}`, codeMalformedJSON, "escape"},
-		"raw newline":        {"{\"a\":\"\n\"}", codeMalformedJSON, "control"},
+		"empty body":         {``, api.CodeMalformedJSON, "empty"},
+		"only space":         {" \n", api.CodeMalformedJSON, "empty"},
+		"a word":             {`nonsense`, api.CodeMalformedJSON, "byte 0"},
+		"not JSON":           {`user1=batman`, api.CodeMalformedJSON, "byte 0"},
+		"single quotes":      {`{'a':'b'}`, api.CodeMalformedJSON, "byte 1"},
+		"cut short":          {`{"a":"b"`, api.CodeMalformedJSON, "byte 8"},
+		"cut in a string":    {`{"a":"b`, api.CodeMalformedJSON, "ends too early"},
+		"cut in an escape":   {`{"a":"\`, api.CodeMalformedJSON, "ends too early"},
+		"no colon":           {`{"a" "b"}`, api.CodeMalformedJSON, "':'"},
+		"no value":           {`{"a":}`, api.CodeMalformedJSON, "value"},
+		"trailing comma":     {`{"a":"b",}`, api.CodeMalformedJSON, "trailing comma"},
+		"trailing data":      {`{"a":"b"} x`, api.CodeMalformedJSON, "one object"},
+		"two objects":        {`{"a":"b"}{"c":"d"}`, api.CodeMalformedJSON, "one object"},
+		"byte order mark":    {"\ufeff{}", api.CodeMalformedJSON, "byte 0"},
+		"array":              {`["a","b"]`, api.CodeInvalidType, "an array"},
+		"string":             {`"a"`, api.CodeInvalidType, "a string"},
+		"null":               {`null`, api.CodeInvalidType, "null"},
+		"number value":       {`{"a":1}`, api.CodeInvalidType, `"a" is a number`},
+		"negative value":     {`{"a":-1}`, api.CodeInvalidType, "a number"},
+		"boolean value":      {`{"a":true}`, api.CodeInvalidType, "a boolean"},
+		"null value":         {`{"a":null}`, api.CodeInvalidType, "null"},
+		"object value":       {`{"a":{}}`, api.CodeInvalidType, "an object"},
+		"array value":        {`{"a":[]}`, api.CodeInvalidType, "an array"},
+		"second value wrong": {`{"a":"b","c":2}`, api.CodeInvalidType, `"c"`},
+		"number as key":      {`{1:"a"}`, api.CodeMalformedJSON, "must be a string"},
+		"duplicate":          {`{"a":"1","a":"2"}`, api.CodeDuplicateKey, `"a"`},
+		"duplicate escaped":  {`{"a":"1","\u0061":"2"}`, api.CodeDuplicateKey, `"a"`},
+		"duplicate of many":  {`{` + many.String() + `"k3":""}`, api.CodeDuplicateKey, `"k3"`},
+		"empty object":       {`{}`, api.CodeEmptyObject, "no keys"},
+		"empty key":          {`{"":"a"}`, api.CodeEmptyKey, "one byte"},
+		"key too long":       {`{"` + strings.Repeat("k", 4097) + `":"v"}`, api.CodeKeyTooLong, "4096"},
+		"value too large":    {`{"a":"` + strings.Repeat("v", 1<<20+1) + `"}`, api.CodeValueTooLarge, "1048576"},
+		"invalid UTF-8":      {"{\"a\":\"\xff\"}", api.CodeMalformedJSON, "UTF-8"},
+		"invalid UTF-8 key":  {"{\"\xc3\":\"b\"}", api.CodeMalformedJSON, "UTF-8"},
+		"encoded surrogate":  {"{\"a\":\"\xed\xa0\x80\"}", api.CodeMalformedJSON, "UTF-8"},
+		"lone high":          {`{"a":"\ud83d"}`, api.CodeMalformedJSON, "surrogate"},
+		"lone low":           {`{"a":"\ude00"}`, api.CodeMalformedJSON, "surrogate"},
+		"high, then other":   {`{"a":"\ud83d\u0041"}`, api.CodeMalformedJSON, "surrogate"},
+		"pair reversed":      {`{"a":"\ude00\ud83d"}`, api.CodeMalformedJSON, "surrogate"},
+		"short escape":       {`{"a":"\u12"}`, api.CodeMalformedJSON, "invalid escape"},
+		"pair cut":           {`{"a":"\ud83d\u"}`, api.CodeMalformedJSON, "surrogate"},
+		"unknown escape":     {`{"a":"\x41"}`, api.CodeMalformedJSON, "escape"},
+		"raw newline":        {"{\"a\":\"\n\"}", api.CodeMalformedJSON, "control"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := decodeWrite([]byte(c.body), testLimits)
@@ -206,7 +207,7 @@ func TestJSONWithByteOrderMark(t *testing.T) {
 	run(t, New(n, Options{}), []step{
 		{"POST", "/key", "", "\ufeff{\"a\":\"1\"}", 200, `{"revision":1}`, ""},
 		{"POST", "/txn", "", "\ufeff{\"success\":[{\"op\":\"delete\",\"key\":\"a\"}]}", 200, `{"revision":2,"succeeded":true,"results":[{"op":"delete","deleted":1}]}`, ""},
-		{"POST", "/key", "", "\xff\xfe{\x00\"\x00a\x00\"\x00:\x00\"\x001\x00\"\x00}\x00", 400, codeMalformedJSON, ""},
+		{"POST", "/key", "", "\xff\xfe{\x00\"\x00a\x00\"\x00:\x00\"\x001\x00\"\x00}\x00", 400, api.CodeMalformedJSON, ""},
 		{"PUT", "/key/a", "", "\ufeff1", 200, `{"revision":3}`, `"3"`},
 		{"GET", "/key/a", acceptBytes, "", 200, "\ufeff1", `"3"`},
 		{"PUT", "/key/a", "Content-Encoding: identity", "2", 200, `{"revision":4}`, `"4"`},
@@ -217,7 +218,7 @@ func TestExtraSlashes(t *testing.T) {
 	h := New(newFake("n1"), Options{})
 	for path, meant := range map[string]string{"//key/a//b": "/key/a//b", "/status/": "/status", "//keys//": "/keys"} {
 		w := call(h, http.MethodGet, path, "")
-		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 404, codeNotFound); !strings.HasSuffix(p.Detail, " "+quote(meant)) {
+		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 404, api.CodeNotFound); !strings.HasSuffix(p.Detail, " "+quote(meant)) {
 			t.Errorf("%s: %s", path, p.Detail)
 		}
 	}

@@ -61,11 +61,11 @@ func TestTagIsNeverIgnored(t *testing.T) {
 		fields mux.Fields
 		want   string
 	}{
-		"a follower":         {follower, leaderlink.WithSender(tag(), user, ""), codeNoLeader},
-		"with a trace":       {follower, leaderlink.WithSender(tag().With("Traceparent", "x"), user, ""), codeNoLeader},
-		"a malformed tag":    {follower, leaderlink.WithSender(append(tag(), '0'), user, ""), codeUnsupportedHeader},
-		"a client":           {client, tag(), codeUnsupportedHeader},
-		"a client as a node": {client, tag().With(api.HeaderForwardedBy, "n2"), codeUnsupportedHeader},
+		"a follower":         {follower, leaderlink.WithSender(tag(), user, ""), api.CodeNoLeader},
+		"with a trace":       {follower, leaderlink.WithSender(tag().With("Traceparent", "x"), user, ""), api.CodeNoLeader},
+		"a malformed tag":    {follower, leaderlink.WithSender(append(tag(), '0'), user, ""), api.CodeUnsupportedHeader},
+		"a client":           {client, tag(), api.CodeUnsupportedHeader},
+		"a client as a node": {client, tag().With(api.HeaderForwardedBy, "n2"), api.CodeUnsupportedHeader},
 	} {
 		for target, method := range map[string]string{"/key/a": "PUT", "/key/a?prev=true": "PUT", "/call?batched": "POST", "/call?alone": "POST"} {
 			r, err := c.from.Do(t.Context(), &mux.Operation{Method: method, Target: target, Fields: c.fields}, time.Time{})

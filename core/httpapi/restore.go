@@ -27,7 +27,7 @@ import (
 func parseRestoreID(_ *http.Request, arg string) (uint64, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
-		return 0, badRequest(codeInvalidParameter, "invalid restore id %s: choose a random positive integer", quote(arg))
+		return 0, badRequest(api.CodeInvalidParameter, "invalid restore id %s: choose a random positive integer", quote(arg))
 	}
 	return id, nil
 }
@@ -43,7 +43,7 @@ func parseRestorePart(r *http.Request, arg string) (p restorePart, err error) {
 		return p, err
 	}
 	if p.offset, err = strconv.ParseUint(r.URL.Query().Get("offset"), 10, 64); err != nil {
-		return p, badRequest(codeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
+		return p, badRequest(api.CodeInvalidParameter, "offset is missing or not a whole number: give the position of the part in the backup")
 	}
 	p.exact, err = parseSwitch(r.URL.RawQuery, "exact")
 	return p, err
@@ -52,7 +52,7 @@ func parseRestorePart(r *http.Request, arg string) (p restorePart, err error) {
 // putRestorePart stages a part of a backup in the log.
 func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, body []byte) (proposal, error) {
 	if len(body) == 0 {
-		return proposal{}, badRequest(codeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
+		return proposal{}, badRequest(api.CodeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
 	}
 	c := command.StageBackup(p.id, p.offset, body)
 	c.GetStageBackup().Exact = p.exact
@@ -88,7 +88,7 @@ func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []by
 		return proposal{local: func() error { return h.dryRunRestore(w, r, req) }}, nil
 	}
 	if req.ExpandedSize != 0 {
-		return proposal{}, badRequest(codeInvalidParameter, "expanded_size is only for a dry run: add dry_run, or omit it")
+		return proposal{}, badRequest(api.CodeInvalidParameter, "expanded_size is only for a dry run: add dry_run, or omit it")
 	}
 	c := command.RestoreBackup(id, req.Size, req.Access)
 	c.GetRestoreBackup().Exact = req.Exact
@@ -232,7 +232,7 @@ func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored ui
 			if alone <= m.limit {
 				remedy += ", or restore into a new cluster"
 			}
-			return nil, &failure{status: http.StatusUnprocessableEntity, code: codeBackupTooLarge, detail: fmt.Sprintf(
+			return nil, &failure{status: http.StatusUnprocessableEntity, code: api.CodeBackupTooLarge, detail: fmt.Sprintf(
 				"the restore needs at least %s of memory, for the present state (%s), the upload (%s) and the new state (%s)%s, but %s is limited to %s; nothing was changed: %s",
 				footprint.Format(needed), footprint.Format(state), footprint.Format(size), footprint.Format(expanded), twice, m.id, footprint.Format(m.limit), remedy)}
 		}

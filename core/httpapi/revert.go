@@ -85,11 +85,11 @@ func (h *Handler) checkRevert(c *commandpb.Command) error {
 func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage, req *api.RevertRequest) (span fsm.Span, err error) {
 	switch byTime, revision := to != nil && string(to) != "null", req.ToRevision; {
 	case req.Change > 0 && (byTime || *req != api.RevertRequest{Change: req.Change, DryRun: req.DryRun}):
-		return span, badRequest(codeMissingField, `"change" can be combined only with "dry_run"`)
+		return span, badRequest(api.CodeMissingField, `"change" can be combined only with "dry_run"`)
 	case req.Change > 0:
 		return fsm.Span{First: req.Change - 1, Last: req.Change - 1}, nil
 	case byTime == (revision != nil):
-		return span, badRequest(codeMissingField, `give exactly one of "to", "to_revision" and "change": send a JSON object such as %s`, revertExample)
+		return span, badRequest(api.CodeMissingField, `give exactly one of "to", "to_revision" and "change": send a JSON object such as %s`, revertExample)
 	case !byTime:
 		return fsm.Span{First: *revision, Last: *revision}, nil
 	}
@@ -97,13 +97,13 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 	_ = api.UnmarshalRequest(to, &text) // a number stays text
 	t, ok := parseTime(text)
 	if !ok {
-		return span, badRequest(codeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)
+		return span, badRequest(api.CodeInvalidType, `"to" is not a time: give %s, or use "to_revision"`, timeFormats)
 	}
 	if err := h.catchUp(w, r); err != nil {
 		return span, err
 	}
 	if now := h.opts.Now(); t.After(now) && t.After(h.node.Time()) {
-		return span, badRequest(codeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
+		return span, badRequest(api.CodeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
 			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 	span, err = h.spanAtTime(t)
@@ -129,7 +129,7 @@ func setMessage(r *http.Request, c *commandpb.Command) error {
 	}
 	switch {
 	case err != nil:
-		return badRequest(codeInvalidMessage, "invalid %s: %v; nothing was changed", api.HeaderMessage, err)
+		return badRequest(api.CodeInvalidMessage, "invalid %s: %v; nothing was changed", api.HeaderMessage, err)
 	case message == "":
 		return nil
 	}
@@ -146,30 +146,30 @@ func pastFailure(err error) *failure {
 	var incomplete *fsm.IncompleteError
 	switch {
 	case errors.As(err, &early) && early.Time.IsZero(): // the node has applied no entry of a leader yet
-		return &failure{status: http.StatusServiceUnavailable, code: codeNoLeader, retry: true, detail: "this node has not heard from a leader yet, so it cannot tell where the history begins"}
+		return &failure{status: http.StatusServiceUnavailable, code: api.CodeNoLeader, retry: true, detail: "this node has not heard from a leader yet, so it cannot tell where the history begins"}
 	case errors.As(err, &early):
 		return &failure{
-			status: http.StatusGone, code: codeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},
+			status: http.StatusGone, code: api.CodeBeforeHistory, begin: &api.Moment{Revision: early.Revision, Time: early.Time.UTC()},
 			detail: err.Error() + ": choose a later time",
 		}
 	case errors.As(err, &restored) && restored.Foreign:
-		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a later time, or restore a backup of this cluster"}
+		return &failure{status: http.StatusGone, code: api.CodeDiscardedByRestore, detail: err.Error() + ": choose a later time, or restore a backup of this cluster"}
 	case errors.As(err, &restored):
-		return &failure{status: http.StatusGone, code: codeDiscarded, detail: err.Error() + ": choose a time outside that gap"}
+		return &failure{status: http.StatusGone, code: api.CodeDiscardedByRestore, detail: err.Error() + ": choose a time outside that gap"}
 	case errors.As(err, &changed):
 		return &failure{
-			status: http.StatusConflict, code: codeChanged, keys: changed.KeyList,
+			status: http.StatusConflict, code: api.CodeChanged, keys: changed.KeyList,
 			detail: err.Error() + "; nothing was changed: review the differences again",
 		}
 	case errors.As(err, &incomplete):
 		return &failure{
-			status: http.StatusConflict, code: codeHistoryIncomplete, keys: incomplete.KeyList,
+			status: http.StatusConflict, code: api.CodeHistoryIncomplete, keys: incomplete.KeyList,
 			detail: err.Error() + "; nothing was changed: choose a later time, or make the revert partial to leave those keys out",
 		}
 	case errors.Is(err, fsm.ErrRevertTooLarge):
-		return tooLarge(codeRevertTooLarge, "%v; nothing was changed", err)
+		return tooLarge(api.CodeRevertTooLarge, "%v; nothing was changed", err)
 	case errors.Is(err, fsm.ErrMessage):
-		return badRequest(codeInvalidMessage, "%v; nothing was changed", err)
+		return badRequest(api.CodeInvalidMessage, "%v; nothing was changed", err)
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
@@ -196,7 +197,7 @@ func losses() map[string]loss {
 		"enforced, no secret":   {early("Other: 1"), by(command.Enforce(true)), `"status":401`, false},
 		"enforced, a wrong one": {early("Authorization: Bearer x"), by(command.Enforce(true)), `"status":401`, false},
 		"node removed":          {peer, func(_ *testing.T, g *virtual) { g.removed.Store(true) }, "no longer accepted", false},
-		"no leader for long":    {program, func(_ *testing.T, g *virtual) { g.outdated.Store(&node.ErrTooStale) }, codeTooStale, false},
+		"no leader for long":    {program, func(_ *testing.T, g *virtual) { g.outdated.Store(&node.ErrTooStale) }, api.CodeTooStale, false},
 	}
 }
 

@@ -75,7 +75,7 @@ func (res *resource) method(name string) (handlerFunc, service.Policy) {
 
 func (res *resource) notAllowed(method string) error {
 	return &failure{
-		status: http.StatusMethodNotAllowed, code: codeMethodNotAllowed, allow: res.allow,
+		status: http.StatusMethodNotAllowed, code: api.CodeMethodNotAllowed, allow: res.allow,
 		detail: method + " is not allowed here, only " + res.allow,
 	}
 }
@@ -321,12 +321,12 @@ func (h *Handler) find(u *url.URL) (res *resource, arg string, err error) {
 	}
 	if intended := h.suggestPath(path); intended != "" {
 		return nil, "", &failure{
-			status: http.StatusNotFound, code: codeNotFound,
+			status: http.StatusNotFound, code: api.CodeNotFound,
 			detail: "there is nothing at " + quote(path) + ", which has an extra slash: use " + quote(intended),
 		}
 	}
 	return nil, "", &failure{
-		status: http.StatusNotFound, code: codeNotFound,
+		status: http.StatusNotFound, code: api.CodeNotFound,
 		detail: "there is nothing at " + quote(path) + ": keyval serves " + h.routes.summary + "; /openapi.json describes each",
 	}
 }
@@ -376,7 +376,7 @@ func (h *Handler) checkOrigin(r *http.Request) error {
 		return nil
 	}
 	return &failure{
-		status: http.StatusForbidden, code: codeCrossOrigin,
+		status: http.StatusForbidden, code: api.CodeCrossOrigin,
 		detail: "cross-origin request refused: a web page on another site may not make changes here; nothing was changed",
 	}
 }
@@ -389,7 +389,7 @@ func (h *Handler) checkForwarded(r *http.Request) error {
 		return nil
 	}
 	return &failure{
-		status: http.StatusServiceUnavailable, code: codeNotLeader, retry: true,
+		status: http.StatusServiceUnavailable, code: api.CodeNotLeader, retry: true,
 		detail: fmt.Sprintf("node %s does not lead cluster %s, from which the request was forwarded: it belongs to cluster %s; nothing was changed, try again soon",
 			h.node.ID(), quote(in[0]), h.clusterID),
 	}
@@ -404,7 +404,7 @@ func (h *Handler) checkCluster(r *http.Request) error {
 		return nil
 	}
 	return &failure{
-		status: http.StatusMisdirectedRequest, code: codeOtherCluster,
+		status: http.StatusMisdirectedRequest, code: api.CodeOtherCluster,
 		detail: fmt.Sprintf("node %s belongs to cluster %s, and the request is for cluster %s; nothing was changed: revisions, leases and sessions are not valid across clusters",
 			h.node.ID(), h.clusterID, quote(intended[0])),
 	}
@@ -428,7 +428,7 @@ func checkQuery(r *http.Request, res *resource) error {
 	}
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return badRequest(codeInvalidParameter, "malformed query: %v", err)
+		return badRequest(api.CodeInvalidParameter, "malformed query: %v", err)
 	}
 	for name := range values {
 		known := false
@@ -436,7 +436,7 @@ func checkQuery(r *http.Request, res *resource) error {
 			known = known || p == name
 		}
 		if !known {
-			return badRequest(codeUnsupportedParameter, "this version does not support the query parameter %s on this call: %s", quote(name), parameterAdvice(name))
+			return badRequest(api.CodeUnsupportedParameter, "this version does not support the query parameter %s on this call: %s", quote(name), parameterAdvice(name))
 		}
 	}
 	return nil
@@ -478,14 +478,14 @@ func checkHeaders(r *http.Request, res *resource) error {
 		return nil
 	}
 	if _, part := r.Header["Content-Range"]; part {
-		return badRequest(codeUnsupportedHeader, "partial writes with Content-Range are not supported: send the whole value without that header; nothing was changed")
+		return badRequest(api.CodeUnsupportedHeader, "partial writes with Content-Range are not supported: send the whole value without that header; nothing was changed")
 	}
 	if given := r.Header[contentType]; given != nil && isForm(given[0]) {
-		return badRequest(codeUnsupportedHeader, "the Content-Type is a multipart form, whose boundaries would become part of the value: send the raw value, for example with curl -T FILE or --data-binary @FILE instead of -F; nothing was changed")
+		return badRequest(api.CodeUnsupportedHeader, "the Content-Type is a multipart form, whose boundaries would become part of the value: send the raw value, for example with curl -T FILE or --data-binary @FILE instead of -F; nothing was changed")
 	}
 	for _, name := range unsupportedHeaders {
 		if given, ok := r.Header[name]; ok && !slices.Contains(res.headers, name) && !slices.Equal(given, notEncoded) {
-			return badRequest(codeUnsupportedHeader, "this version does not support the header %s on this call: leave it out", name)
+			return badRequest(api.CodeUnsupportedHeader, "this version does not support the header %s on this call: leave it out", name)
 		}
 	}
 	return nil
@@ -499,7 +499,7 @@ func isForm(mediaType string) bool {
 }
 
 func emptyKey(*response, *http.Request, string) error {
-	return badRequest(codeEmptyKey, "empty key: put the key after /key/")
+	return badRequest(api.CodeEmptyKey, "empty key: put the key after /key/")
 }
 
 // openAPI describes every call except those between nodes. A test checks the handlers against it.

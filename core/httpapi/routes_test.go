@@ -262,12 +262,12 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 	for path, calls := range description().Paths {
 		for method, c := range calls {
 			method = strings.ToUpper(method)
-			want := []string{codeUnsupportedBody}
+			want := []string{api.CodeUnsupportedBody}
 			switch name := method + " " + path; {
 			case h.routes.named()[path].anyQuery, name == "PUT /key/{key}", name == "PUT /restore/{id}", path == pathStream:
 				continue // probes, and bodies that are not JSON
 			case c.RequestBody != nil:
-				want = []string{codeUnknownField, codeInvalidType, codeInvalidSetting, codeInvalidTTL}
+				want = []string{api.CodeUnknownField, api.CodeInvalidType, api.CodeInvalidSetting, api.CodeInvalidTTL}
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel() // ends a watch
@@ -284,8 +284,8 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 		}
 	}
 	run(t, h, []step{
-		{"DELETE", "/history?key=1", "", `{"dry_run":true}`, 400, codeUnsupportedBody, ""},
-		{"DELETE", "/history?key=1", "", strings.Repeat(" ", 100) + `{"dry_run":true}`, 400, codeUnsupportedBody, ""},
+		{"DELETE", "/history?key=1", "", `{"dry_run":true}`, 400, api.CodeUnsupportedBody, ""},
+		{"DELETE", "/history?key=1", "", strings.Repeat(" ", 100) + `{"dry_run":true}`, 400, api.CodeUnsupportedBody, ""},
 		{"GET", "/key/1?at_revision=1", "", "null", 200, `{"1":"old"}`, `"01"`},
 		{"DELETE", "/key/1", "", "{ }\r\n", 200, `{"revision":3,"deleted":1}`, ""},
 	})
@@ -409,7 +409,7 @@ func TestCrossOriginRequests(t *testing.T) {
 			w := httptest.NewRecorder()
 			New(n, Options{}).ServeHTTP(w, r)
 			if c.refused && call.method != http.MethodGet {
-				wantProblem(t, w.Code, w.Header(), w.Body.String(), 403, codeCrossOrigin)
+				wantProblem(t, w.Code, w.Header(), w.Body.String(), 403, api.CodeCrossOrigin)
 				if n.proposed()+len(n.joins)+len(n.removals) != 0 {
 					t.Errorf("%s: %s %s reached the node", name, call.method, call.path)
 				}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 const (
@@ -242,7 +244,7 @@ func refuseOverLimit(w *response, r *http.Request, res *resource) error {
 		return nil
 	}
 	return &failure{
-		status: http.StatusServiceUnavailable, code: codeBusy, retry: true, closing: true,
+		status: http.StatusServiceUnavailable, code: api.CodeBusy, retry: true, closing: true,
 		detail: "the node has reached its connection limit and no connection is idle; nothing was changed, try again soon or ask another node",
 	}
 }

@@ -95,7 +95,7 @@ func TestSlowBody(t *testing.T) {
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "POST /key HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{\"a\"")
 		answer, _ := io.ReadAll(conn) // to the end: the server closes
-		if !strings.HasPrefix(string(answer), "HTTP/1.1 408 ") || !strings.Contains(string(answer), codeRequestTimeout) || n.proposed() != 0 {
+		if !strings.HasPrefix(string(answer), "HTTP/1.1 408 ") || !strings.Contains(string(answer), api.CodeRequestTimeout) || n.proposed() != 0 {
 			t.Errorf("got %q, %d proposals", answer, n.proposed())
 		}
 	})
@@ -109,7 +109,7 @@ func TestPanic(t *testing.T) {
 	s := serve(t, n, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for range 2 {
 		resp, body := callServer(t, "POST", s.URL+"/key", `{"a":"b"}`)
-		if p := wantProblem(t, resp.StatusCode, resp.Header, body, 500, codeInternal); p.Outcome != "unknown" {
+		if p := wantProblem(t, resp.StatusCode, resp.Header, body, 500, api.CodeInternal); p.Outcome != "unknown" {
 			t.Errorf("outcome: got %q: the write may have been applied before the panic", p.Outcome)
 		}
 		if strings.Contains(body, "boom") {
@@ -221,7 +221,7 @@ func TestBusyConnectionsAreNotEvicted(t *testing.T) {
 	conn, in := dial(t, address)
 	resp := ask(t, conn, in, "DELETE /key/a HTTP/1.1\r\nHost: x")
 	body, _ := io.ReadAll(resp.Body)
-	wantProblem(t, resp.StatusCode, resp.Header, string(body), http.StatusServiceUnavailable, codeBusy)
+	wantProblem(t, resp.StatusCode, resp.Header, string(body), http.StatusServiceUnavailable, api.CodeBusy)
 	if !resp.Close {
 		t.Error("the connection stays open")
 	}

@@ -41,18 +41,18 @@ func decodeSettings(body []byte) (*commandpb.Settings, error) {
 	// A pointer field cannot distinguish null from an absent setting.
 	var named map[string]json.RawMessage
 	if err := api.UnmarshalRequest(body, &named); err != nil || len(named) == 0 {
-		return nil, badRequest(codeInvalidType, `the body has no settings: send a JSON object such as {"max_value_bytes":2097152}`)
+		return nil, badRequest(api.CodeInvalidType, `the body has no settings: send a JSON object such as {"max_value_bytes":2097152}`)
 	}
 	for name, value := range named {
 		var number uint64
 		// The error does not quote the value, which may be a secret sent to the wrong endpoint.
 		if err := api.UnmarshalRequest(value, &number); err != nil || string(value) == "null" {
-			return nil, badRequest(codeInvalidSetting, "invalid value for %s: a setting must be a non-negative integer", quote(name))
+			return nil, badRequest(api.CodeInvalidSetting, "invalid value for %s: a setting must be a non-negative integer", quote(name))
 		}
 	}
 	var s api.Settings
 	if err := api.UnmarshalRequest(body, &s); err != nil {
-		return nil, badRequest(codeUnknownField, "%v: GET /settings lists the settings", err)
+		return nil, badRequest(api.CodeUnknownField, "%v: GET /settings lists the settings", err)
 	}
 	changed := new(commandpb.Settings)
 	copySettings(changed, &s)
@@ -82,7 +82,7 @@ func (h *Handler) postCompact(_ *response, _ *http.Request, _ string, body []byt
 		return proposal{}, err
 	}
 	if req.Revision == 0 {
-		return proposal{}, badRequest(codeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
+		return proposal{}, badRequest(api.CodeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
 	}
 	return proposal{command: command.Compact(req.Revision), reply: h.sendWritten}, nil
 }
@@ -99,11 +99,6 @@ type Encryption interface {
 	// while this node has none.
 	Authorities() string
 }
-
-const (
-	codeInvalidStep   = "invalid_step"   // 400: the encryption step is unknown
-	codeNotChangeable = "not_changeable" // 409: the nodes were started with certificates, or their transport cannot change its encryption
-)
 
 // EncryptionSteps holds the names of the steps, indexed by commandpb.Encryption.
 var EncryptionSteps = []string{api.EncryptionOff, api.EncryptionAccept, api.EncryptionSend, api.EncryptionRequire}
@@ -137,7 +132,7 @@ func (h *Handler) putEncryption(w *response, _ *http.Request, _ string, body []b
 	}
 	goal := slices.Index(EncryptionSteps, req.Goal)
 	if goal < 0 {
-		return proposal{}, badRequest(codeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(req.Goal))
+		return proposal{}, badRequest(api.CodeInvalidStep, "the goal must be off, accept, send or require, not %s", quote(req.Goal))
 	}
 	return proposal{
 		build: func(ctx context.Context) (*commandpb.Command, error) {
@@ -164,12 +159,12 @@ func needsAllMembers(step, goal commandpb.Encryption) bool {
 func (h *Handler) checkChangeable() error {
 	if h.opts.Encryption == nil {
 		return &failure{
-			status: http.StatusConflict, code: codeNotChangeable,
+			status: http.StatusConflict, code: api.CodeNotChangeable,
 			detail: "the encryption of this cluster was set when its nodes started and cannot change while they run; nothing was changed",
 		}
 	}
 	if err := h.opts.Encryption.Changeable(); err != nil {
-		return &failure{status: http.StatusConflict, code: codeNotChangeable, detail: err.Error() + "; nothing was changed"}
+		return &failure{status: http.StatusConflict, code: api.CodeNotChangeable, detail: err.Error() + "; nothing was changed"}
 	}
 	return nil
 }
@@ -203,7 +198,7 @@ func (h *Handler) checkMembersChangeable(ctx context.Context, w *response) error
 	asking.Wait()
 	for i, a := range answers {
 		if a.CannotChange != "" {
-			return &failure{status: http.StatusConflict, code: codeNotChangeable, detail: "on " + members[i].ID + ", " + a.CannotChange + "; nothing was changed"}
+			return &failure{status: http.StatusConflict, code: api.CodeNotChangeable, detail: "on " + members[i].ID + ", " + a.CannotChange + "; nothing was changed"}
 		}
 	}
 	return nil

@@ -24,14 +24,14 @@ func TestSettings(t *testing.T) {
 			`"max_operations":128,"idempotency_requests":100000,"idempotency_bytes":16777216,"max_sessions":10000,"max_requests_per_second":0,"max_requests_at_once":0,"remove_silent_after_seconds":0,"journal_bytes":33554432,"reserve_percent":0,"hide_compacted":0}`, quota, key, value)
 	}
 	run(t, New(newStateNode(), Options{}), []step{
-		{"PUT", "/key/a", "", large, 413, codeBodyTooLarge, ""},
-		{"PUT", "/key/a", "", large[:2<<20], 413, codeValueTooLarge, ""},
+		{"PUT", "/key/a", "", large, 413, api.CodeBodyTooLarge, ""},
+		{"PUT", "/key/a", "", large[:2<<20], 413, api.CodeValueTooLarge, ""},
 		{"PATCH", "/settings", "", `{"max_value_bytes":5242880,"max_key_bytes":3}`, 200, all(4<<30, 3, 5<<20), ""},
 		{"PUT", "/key/a", "", large, 200, `{"revision":1}`, `"1"`},
-		{"PUT", "/key/abcd", "", "", 413, codeKeyTooLong, ""},
+		{"PUT", "/key/abcd", "", "", 413, api.CodeKeyTooLong, ""},
 		{"GET", "/settings", "", "", 200, all(4<<30, 3, 5<<20), ""},
 		{"PATCH", "/settings", "", `{"quota_bytes":1}`, 200, all(1, 3, 5<<20), ""},
-		{"PUT", "/key/b", "", "1", 507, codeQuotaExceeded, ""},
+		{"PUT", "/key/b", "", "1", 507, api.CodeQuotaExceeded, ""},
 		{"PATCH", "/settings", "", `{"quota_bytes":0}`, 200, all(0, 3, 5<<20), ""},
 		{"PUT", "/key/b", "", "1", 200, `{"revision":2}`, `"2"`},
 	})
@@ -42,19 +42,19 @@ func TestMalformedSettings(t *testing.T) {
 	h := New(n, Options{})
 	before := call(h, "GET", "/settings", "").Body.String()
 	for body, code := range map[string]string{
-		``:   codeMalformedJSON,
-		`{`:  codeMalformedJSON,
-		`{}`: codeInvalidType, `[]`: codeInvalidType, `null`: codeInvalidType, `7`: codeInvalidType,
-		`{"no_such":1}`:                        codeUnknownField,
-		`{"quota_bytes":1,"quota_bytes":2}`:    codeDuplicateField,
-		`{"quota_bytes":null}`:                 codeInvalidSetting,
-		`{"quota_bytes":-1}`:                   codeInvalidSetting,
-		`{"quota_bytes":"1"}`:                  codeInvalidSetting,
-		`{"quota_bytes":1.5}`:                  codeInvalidSetting,
-		`{"quota_bytes":18446744073709551616}`: codeInvalidSetting,
-		`{"max_key_bytes":0}`:                  codeInvalidSetting,
-		`{"max_value_bytes":33554433}`:         codeInvalidSetting,
-		`{"quota_bytes":5,"max_operations":0}`: codeInvalidSetting,
+		``:   api.CodeMalformedJSON,
+		`{`:  api.CodeMalformedJSON,
+		`{}`: api.CodeInvalidType, `[]`: api.CodeInvalidType, `null`: api.CodeInvalidType, `7`: api.CodeInvalidType,
+		`{"no_such":1}`:                        api.CodeUnknownField,
+		`{"quota_bytes":1,"quota_bytes":2}`:    api.CodeDuplicateField,
+		`{"quota_bytes":null}`:                 api.CodeInvalidSetting,
+		`{"quota_bytes":-1}`:                   api.CodeInvalidSetting,
+		`{"quota_bytes":"1"}`:                  api.CodeInvalidSetting,
+		`{"quota_bytes":1.5}`:                  api.CodeInvalidSetting,
+		`{"quota_bytes":18446744073709551616}`: api.CodeInvalidSetting,
+		`{"max_key_bytes":0}`:                  api.CodeInvalidSetting,
+		`{"max_value_bytes":33554433}`:         api.CodeInvalidSetting,
+		`{"quota_bytes":5,"max_operations":0}`: api.CodeInvalidSetting,
 	} {
 		w := call(h, "PATCH", "/settings", body)
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, code)
@@ -126,11 +126,11 @@ func TestEncryptionRefusals(t *testing.T) {
 		status     int
 		code, says string
 	}{
-		{changeable{}, `{"goal":"tls"}`, 400, codeInvalidStep, `off, accept, send or require, not \"tls\"`},
-		{changeable{}, `{}`, 400, codeInvalidStep, "the goal must be"},
-		{changeable{}, `{"step":"send"}`, 400, codeUnknownField, `{\"goal\":\"require\"}`},
-		{changeable{errors.New("the transport cannot")}, `{"goal":"send"}`, 409, codeNotChangeable, "the transport cannot; nothing was changed"},
-		{nil, `{"goal":"send"}`, 409, codeNotChangeable, "set when its nodes started"},
+		{changeable{}, `{"goal":"tls"}`, 400, api.CodeInvalidStep, `off, accept, send or require, not \"tls\"`},
+		{changeable{}, `{}`, 400, api.CodeInvalidStep, "the goal must be"},
+		{changeable{}, `{"step":"send"}`, 400, api.CodeUnknownField, `{\"goal\":\"require\"}`},
+		{changeable{errors.New("the transport cannot")}, `{"goal":"send"}`, 409, api.CodeNotChangeable, "the transport cannot; nothing was changed"},
+		{nil, `{"goal":"send"}`, 409, api.CodeNotChangeable, "set when its nodes started"},
 	} {
 		n := newStateNode()
 		h := New(n, Options{Encryption: test.encryption})

@@ -181,16 +181,16 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 		err = noSuchKey(missing.Key)
 	case errors.Is(err, opstream.ErrEnded):
 		err = &failure{
-			status: http.StatusServiceUnavailable, code: codeShuttingDown,
+			status: http.StatusServiceUnavailable, code: api.CodeShuttingDown,
 			detail: err.Error() + ": operations without a result were not started, send them to another node",
 		}
 	case errors.Is(err, opstream.ErrIdle):
 		err = &failure{
-			status: http.StatusRequestTimeout, code: codeRequestTimeout,
+			status: http.StatusRequestTimeout, code: api.CodeRequestTimeout,
 			detail: err.Error() + ": open another stream when you need one",
 		}
 	case errors.Is(err, mux.ErrMalformed):
-		err = badRequest(codeMalformedFrame, "%v; later operations were not started", err)
+		err = badRequest(api.CodeMalformedFrame, "%v; later operations were not started", err)
 	}
 	w := s.h.newResponse(rec, s.stream, s.from)
 	defer w.release()
@@ -198,7 +198,7 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	if w.status >= http.StatusInternalServerError {
 		s.h.streamFailures.Add(1)
 	}
-	if writes && w.code != codeTooStale && !forwarded(s.stream) { // too_stale ends the stream itself
+	if writes && w.code != api.CodeTooStale && !forwarded(s.stream) { // too_stale ends the stream itself
 		s.h.reportLostWrite(w)
 	}
 	s.h.audit(w, s.stream)
@@ -208,10 +208,10 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Request, error) {
 	target, err := url.ParseRequestURI(o.Target)
 	if err != nil {
-		return nil, badRequest(codeMalformedFrame, "operation %d has the path %s: want one such as /key/motd, escaped as in a URL", o.Number, quote(o.Target))
+		return nil, badRequest(api.CodeMalformedFrame, "operation %d has the path %s: want one such as /key/motd, escaped as in a URL", o.Number, quote(o.Target))
 	}
 	if path := target.EscapedPath(); path == pathStream || path == pathWatch || path == pathBackup || path == pathLogBase {
-		return nil, badRequest(codeUnsupportedOperation, "%s is not supported on a stream: send it as a separate request", path)
+		return nil, badRequest(api.CodeUnsupportedOperation, "%s is not supported on a stream: send it as a separate request", path)
 	}
 	r := &http.Request{
 		Method: o.Method, URL: target, RequestURI: o.Target, Header: o.Fields.Header(),

@@ -105,7 +105,7 @@ func TestStreamMatchesRequests(t *testing.T) {
 			}
 			what := fmt.Sprintf("%s %.40s %s at the %s", o.method, o.target, o.headers, where)
 			if want.Body.Len() == 0 && want.Code == 200 && o.method != "HEAD" { // no URL
-				wantProblem(t, got.Status, got.Fields.Header(), string(got.Body), 400, codeMalformedFrame)
+				wantProblem(t, got.Status, got.Fields.Header(), string(got.Body), 400, api.CodeMalformedFrame)
 				continue
 			}
 			body := want.Body.String()
@@ -159,7 +159,7 @@ func TestMalformedStream(t *testing.T) {
 		if len(results) != 2 || results[1].Status != 200 || n.proposed() != 1 {
 			t.Errorf("%s: got %v", name, results)
 		}
-		wantProblem(t, results[0].Status, results[0].Fields.Header(), string(results[0].Body), 400, codeMalformedFrame)
+		wantProblem(t, results[0].Status, results[0].Fields.Header(), string(results[0].Body), 400, api.CodeMalformedFrame)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestStreamRefusesStreamingCalls(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), 400, codeUnsupportedOperation)
+		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), 400, api.CodeUnsupportedOperation)
 	}
 }
 
@@ -189,9 +189,9 @@ func TestStreamedWriteThatFails(t *testing.T) {
 		status int
 		code   string
 	}{
-		{node.ErrUnknownOutcome, 504, codeOutcomeUnknown},
-		{node.ErrNoLeader, 503, codeNoLeader},
-		{node.ErrBusy, 503, codeBusy},
+		{node.ErrUnknownOutcome, 504, api.CodeOutcomeUnknown},
+		{node.ErrNoLeader, 503, api.CodeNoLeader},
+		{node.ErrBusy, 503, api.CodeBusy},
 	} {
 		n.mu.Lock()
 		n.propose = func(context.Context) (fsm.Result, error) { return fsm.Result{}, test.err }

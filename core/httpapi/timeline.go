@@ -13,7 +13,7 @@ var timelineParams = []string{"since", "until", "step", "points", "limit", "loca
 // getTimeline delegates to Options.Timeline, which queries the other members.
 func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
 	if h.opts.Timeline == nil {
-		return &failure{status: http.StatusNotFound, code: codeNotFound, detail: "this node has no timeline"}
+		return &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: "this node has no timeline"}
 	}
 	now := h.opts.Now()
 	q, err := parseTimeline(r.URL.RawQuery, now)
@@ -61,7 +61,7 @@ func isClientWrite(w *response, r *http.Request) bool {
 func (h *Handler) reportLostWrite(w *response) {
 	switch {
 	case h.opts.OnLostWrite == nil:
-	case w.code == codeTooManyRequests, w.status == http.StatusServiceUnavailable, w.status == http.StatusInsufficientStorage:
+	case w.code == api.CodeTooManyRequests, w.status == http.StatusServiceUnavailable, w.status == http.StatusInsufficientStorage:
 		h.opts.OnLostWrite(w.code, true)
 	case w.status >= http.StatusInternalServerError:
 		h.opts.OnLostWrite(w.code, false)

@@ -41,7 +41,7 @@ func TestTimelinePeriod(t *testing.T) {
 		"points=0", "points=2001", "step=1m", "limit=10001", "local=maybe",
 	} {
 		w := call(h, "GET", "/timeline?"+query, "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, codeInvalidParameter)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, api.CodeInvalidParameter)
 	}
 }
 

@@ -88,7 +88,7 @@ func (h *Handler) postToken(w *response, r *http.Request, _ string, body []byte)
 	case api.TokenJoin:
 		kind, req.TTL = commandpb.Token_KIND_JOIN, cmp.Or(req.TTL, joinTTL)
 	default:
-		return proposal{}, badRequest(codeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(req.Kind), api.TokenProgram, api.TokenJoin)
+		return proposal{}, badRequest(api.CodeInvalidParameter, "unknown token kind %s: kind must be %s or %s", quote(req.Kind), api.TokenProgram, api.TokenJoin)
 	}
 	if err := checkTokenTTL(req.TTL); err != nil {
 		return proposal{}, err
@@ -101,7 +101,7 @@ func (h *Handler) postToken(w *response, r *http.Request, _ string, body []byte)
 				return nil, err
 			}
 			if owner == access.Anonymous && kind != commandpb.Token_KIND_JOIN {
-				return nil, badRequest(codeMissingField, `access is not enforced, so the request has no user: name the owner of the token, as in {"user":"anna"}`)
+				return nil, badRequest(api.CodeMissingField, `access is not enforced, so the request has no user: name the owner of the token, as in {"user":"anna"}`)
 			}
 			return &commandpb.Token{User: owner.ID(), Kind: kind, Name: req.Name}, nil
 		},
@@ -110,7 +110,7 @@ func (h *Handler) postToken(w *response, r *http.Request, _ string, body []byte)
 
 func checkTokenTTL(ttl uint64) error {
 	if ttl > maxLeaseTTL {
-		return badRequest(codeInvalidTTL, "ttl is %d: the limit is %d seconds; omit ttl for a token that never expires", ttl, maxLeaseTTL)
+		return badRequest(api.CodeInvalidTTL, "ttl is %d: the limit is %d seconds; omit ttl for a token that never expires", ttl, maxLeaseTTL)
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (h *Handler) makeToken(w *response, n newToken) proposal {
 	}
 }
 
-var errNoToken = &failure{status: http.StatusNotFound, code: codeTokenNotFound, detail: "there is no such token: it was revoked, was evicted or never existed"}
+var errNoToken = &failure{status: http.StatusNotFound, code: api.CodeTokenNotFound, detail: "there is no such token: it was revoked, was evicted or never existed"}
 
 func (h *Handler) deleteToken(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
@@ -210,7 +210,7 @@ func (h *Handler) getLogin(w *response, _ *http.Request, _ string) error {
 // authenticates after it decodes, and then joins the pipeline at commit.
 func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	body, err := h.readUpTo(w, r, maxLogin, func() error {
-		return tooLarge(codeBodyTooLarge, "the body is too large: the limit for a login is %d bytes", maxLogin)
+		return tooLarge(api.CodeBodyTooLarge, "the body is too large: the limit for a login is %d bytes", maxLogin)
 	})
 	if err == nil {
 		body, err = h.checkText(w, r, body)
@@ -230,7 +230,7 @@ func (h *Handler) postLogin(w *response, r *http.Request, _ string) error {
 	case req.Token != "" && !byPassword:
 		return h.storeToken(w, r, req)
 	case req.Token != "", req.Name == "", req.Password == "":
-		return badRequest(codeMissingField, `a login requires either a name and a password, or only a token: send a JSON object such as {"name":"anna","password":"..."}`)
+		return badRequest(api.CodeMissingField, `a login requires either a name and a password, or only a token: send a JSON object such as {"name":"anna","password":"..."}`)
 	}
 	u, err := w.caller.UsePassword(r.Context(), req.Name, req.Password)
 	if err != nil {
@@ -267,7 +267,7 @@ func (h *Handler) deleteLogin(w *response, r *http.Request, _ string) error {
 		clearLoginCookie(w, r)
 		return h.sendWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
-		return badRequest(codeNoLogin, "not logged in: the request has no token from POST /login. To revoke other tokens, use DELETE /tokens/ID")
+		return badRequest(api.CodeNoLogin, "not logged in: the request has no token from POST /login. To revoke other tokens, use DELETE /tokens/ID")
 	}
 	clearLoginCookie(w, r)
 	revoke := r.Clone(r.Context()) // the leader does not know which token the client presented
@@ -372,7 +372,7 @@ func (h *Handler) postTokenUse(w *response, r *http.Request, _ string) error {
 	}
 	var uses map[uint64]int64
 	if err := json.Unmarshal(body, &uses); err != nil {
-		return badRequest(codeInvalidType, "the body must be an object that maps token ids to times")
+		return badRequest(api.CodeInvalidType, "the body must be an object that maps token ids to times")
 	}
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	defer cancel()

@@ -54,7 +54,7 @@ func (h *Handler) readTxn(w *response, r *http.Request, bulk bool, body []byte) 
 		most += len(body) / len(shortestWrite)
 	}
 	if entries > most {
-		return nil, tooLarge(codeTooManyOperations, "the transaction has %d comparisons and operations: compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes)", entries, l.Operations)
+		return nil, tooLarge(api.CodeTooManyOperations, "the transaction has %d comparisons and operations: compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes)", entries, l.Operations)
 	}
 	if err := h.memory.reserveEntries(w, r, body, entries); err != nil {
 		return nil, err
@@ -87,20 +87,20 @@ func checkedTxn(t *api.TxnRequest, l fsm.Limits, bulk bool) (*commandpb.Txn, err
 	}
 	txn.Bulk = bulk
 	if len(t.Compare)+len(t.Success)+len(t.Failure) == 0 {
-		return nil, badRequest(codeEmptyObject, "the transaction is empty: %s", txnExample)
+		return nil, badRequest(api.CodeEmptyObject, "the transaction is empty: %s", txnExample)
 	}
 	if !bulk {
 		return txn, checkLength(txn, l)
 	}
 	if err := fsm.CheckBulk(txn); err != nil {
-		return nil, badRequest(codeUnsupportedParameter, "%v", err)
+		return nil, badRequest(api.CodeUnsupportedParameter, "%v", err)
 	}
 	return txn, checkLength(&commandpb.Txn{Compare: txn.Compare}, l)
 }
 
 func checkLength(t *commandpb.Txn, l fsm.Limits) error {
 	if longest := max(len(t.GetCompare()), len(t.GetSuccess()), len(t.GetFailure())); longest > l.Operations {
-		return tooLarge(codeTooManyOperations, "compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes), not %d", l.Operations, longest)
+		return tooLarge(api.CodeTooManyOperations, "compare, success and failure may have at most %d entries each (the setting max_operations, which PATCH /settings changes), not %d", l.Operations, longest)
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ func TestTxn(t *testing.T) {
 		{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`},
 		{
 			"POST", "/txn", "", `{` + account + `,"success":[{"op":"put","key":"b","value":"Yg==","encoding":"x"}]}`,
-			400, codeInvalidOperation, "",
+			400, api.CodeInvalidOperation, "",
 		},
 		{
 			"POST", "/txn", "", `{` + account + `,"success":[{"op":"delete","key":"a"},{"op":"put","key":"Yg==","value":"/w==","encoding":"base64"},{"op":"get","key":"b"},{"op":"get","key":"a"}]}`,
@@ -36,7 +36,7 @@ func TestTxn(t *testing.T) {
 			200, `{"revision":3,"succeeded":false,"results":[{"op":"delete_range","deleted":1},{"op":"delete_range","deleted":0}]}`, "",
 		},
 		{"POST", "/txn", "", `{` + account + `}`, 200, `{"revision":3,"succeeded":false,"results":[]}`, ""},
-		{"POST", "/txn", "", `{"success":[{"op":"put","key":"a","value":"1","lease":"9"}]}`, 404, codeLeaseNotFound, ""},
+		{"POST", "/txn", "", `{"success":[{"op":"put","key":"a","value":"1","lease":"9"}]}`, 404, api.CodeLeaseNotFound, ""},
 	})
 }
 
@@ -44,12 +44,12 @@ func TestBulkTxn(t *testing.T) {
 	const bulk, write = "/txn?bulk=true", `{"op":"delete","key":"a"},`
 	many := `{"compare":[{"key":"b","target":"exists","op":"=","value":false}],"success":[` + strings.Repeat(write, 5000) + `{"op":"put","key":"b","value":"1"}]}`
 	run(t, New(newStateNode(), Options{}), []step{
-		{"POST", "/txn", "", many, 413, codeTooManyOperations, ""},
+		{"POST", "/txn", "", many, 413, api.CodeTooManyOperations, ""},
 		{"POST", bulk, "", many, 200, `{"revision":1,"succeeded":true,"results":[]}`, ""},
 		{"POST", bulk, "", many, 200, `{"revision":1,"succeeded":false,"results":[]}`, ""},
-		{"POST", bulk, "", `{"success":[` + strings.Repeat(`{},`, 5000) + `{}]}`, 413, codeTooManyOperations, ""},
-		{"POST", bulk, "", `{"success":[` + write + `{"op":"get","key":"a"}]}`, 400, codeUnsupportedParameter, ""},
-		{"POST", bulk, "", `{"failure":[{"op":"delete","key":"a"}]}`, 400, codeUnsupportedParameter, ""},
+		{"POST", bulk, "", `{"success":[` + strings.Repeat(`{},`, 5000) + `{}]}`, 413, api.CodeTooManyOperations, ""},
+		{"POST", bulk, "", `{"success":[` + write + `{"op":"get","key":"a"}]}`, 400, api.CodeUnsupportedParameter, ""},
+		{"POST", bulk, "", `{"failure":[{"op":"delete","key":"a"}]}`, 400, api.CodeUnsupportedParameter, ""},
 	})
 }
 
@@ -73,14 +73,14 @@ func TestTxnReturnsRangesAndPreviousValues(t *testing.T) {
 		{"PUT", "/key/b?prev=true", "", "b", 200, `{"revision":5}`, `"5"`},
 		{"DELETE", "/key/b?prev=true", "", "", 200, `{"revision":6,"deleted":1,"previous":[` + item("b", "b", 5, 5, 1) + `]}`, ""},
 		{"DELETE", "/keys?prefix=a&prev", "", "", 200, `{"revision":7,"deleted":1,"previous":[` + item("a/1", "new", 1, 4, 3) + `]}`, ""},
-		{"POST", "/txn", "", `{"success":[{"op":"put","key":"a","keep_value":true}]}`, 404, codeKeyNotFound, ""},
-		{"POST", "/txn", "", `{"success":[{"op":"txn","txn":{"success":[{"op":"get","key":""}]}}]}`, 400, codeEmptyKey, ""},
+		{"POST", "/txn", "", `{"success":[{"op":"put","key":"a","keep_value":true}]}`, 404, api.CodeKeyNotFound, ""},
+		{"POST", "/txn", "", `{"success":[{"op":"txn","txn":{"success":[{"op":"get","key":""}]}}]}`, 400, api.CodeEmptyKey, ""},
 		{"POST", "/compact", "", `{"revision":5}`, 200, `{"revision":7}`, ""},
-		{"GET", "/key/b?rev=4", "", "", 410, codeCompacted, ""},
+		{"GET", "/key/b?rev=4", "", "", 410, api.CodeCompacted, ""},
 		{"GET", "/key/b?rev=5", "", "", 200, `{"b":"b"}`, `"05"`},
-		{"POST", "/compact", "", `{"revision":5}`, 410, codeCompacted, ""},
-		{"POST", "/compact", "", `{"revision":9}`, 400, codeFutureRevision, ""},
-		{"POST", "/compact", "", `{}`, 400, codeMissingField, ""},
+		{"POST", "/compact", "", `{"revision":5}`, 410, api.CodeCompacted, ""},
+		{"POST", "/compact", "", `{"revision":9}`, 400, api.CodeFutureRevision, ""},
+		{"POST", "/compact", "", `{}`, 400, api.CodeMissingField, ""},
 	})
 }
 
@@ -91,36 +91,36 @@ func TestBadTxns(t *testing.T) {
 		status int
 		code   string
 	}{
-		``:                        {400, codeMalformedJSON},
-		`{`:                       {400, codeMalformedJSON},
-		`{}{}`:                    {400, codeMalformedJSON},
-		`{"success":[nul]}`:       {400, codeMalformedJSON},
-		`{"success":"\ud800"}`:    {400, codeMalformedJSON},
-		"{\"success\":\"\xff\"}":  {400, codeMalformedJSON},
-		strings.Repeat("[", 1000): {400, codeMalformedJSON},
-		`{}`:                      {400, codeEmptyObject},
-		`{"success":[]}`:          {400, codeEmptyObject},
-		`null`:                    {400, codeEmptyObject},
-		`[]`:                      {400, codeInvalidType},
-		`{"success":{}}`:          {400, codeInvalidType},
-		`{"success":[1]}`:         {400, codeInvalidType},
-		`{"success":[{"op":"put","key":1,"value":"a"}]}`: {400, codeInvalidType},
-		`{"then":[]}`: {400, codeUnknownField},
-		`{"success":[{"op":"get","key":"a","if":1}]}`:                                      {400, codeUnknownField},
-		`{"success":[],"Success":[]}`:                                                      {400, codeDuplicateField},
-		`{"success":[{"op":"get","key":"a","key":"b"}]}`:                                   {400, codeDuplicateField},
-		`{"success":[{"op":"get","key":""}]}`:                                              {400, codeEmptyKey},
-		`{"compare":[{"target":"exists","op":"=","value":true}]}`:                          {400, codeEmptyKey},
-		`{"success":[{"op":"set","key":"a"}]}`:                                             {400, codeInvalidOperation},
-		`{"success":[{"op":"delete_range","key":"","to":""}]}`:                             {400, codeInvalidOperation},
-		nestedTxn(2, `{"op":"delete_range","key":"","to":""}`):                             {400, codeInvalidOperation},
-		`{"success":[{"op":"delete_range","prefix":""}]}`:                                  {400, codeInvalidOperation},
-		`{"compare":[{"key":"a","target":"version","op":"=","value":"1"}]}`:                {400, codeInvalidOperation},
-		`{"success":[{"op":"put","key":"a","value":"1","lease":"-1"}]}`:                    {400, codeInvalidLease},
-		`{"failure":[{"op":"get","key":"` + long + `"}]}`:                                  {413, codeKeyTooLong},
-		`{"failure":[{"op":"put","key":"a","value":"` + strings.Repeat("v", 1001) + `"}]}`: {413, codeValueTooLarge},
-		`{"failure":[` + many + `]}`:                                                       {413, codeTooManyOperations},
-		`{"failure":"` + strings.Repeat("v", 10_000) + `"}`:                                {413, codeBodyTooLarge},
+		``:                        {400, api.CodeMalformedJSON},
+		`{`:                       {400, api.CodeMalformedJSON},
+		`{}{}`:                    {400, api.CodeMalformedJSON},
+		`{"success":[nul]}`:       {400, api.CodeMalformedJSON},
+		`{"success":"\ud800"}`:    {400, api.CodeMalformedJSON},
+		"{\"success\":\"\xff\"}":  {400, api.CodeMalformedJSON},
+		strings.Repeat("[", 1000): {400, api.CodeMalformedJSON},
+		`{}`:                      {400, api.CodeEmptyObject},
+		`{"success":[]}`:          {400, api.CodeEmptyObject},
+		`null`:                    {400, api.CodeEmptyObject},
+		`[]`:                      {400, api.CodeInvalidType},
+		`{"success":{}}`:          {400, api.CodeInvalidType},
+		`{"success":[1]}`:         {400, api.CodeInvalidType},
+		`{"success":[{"op":"put","key":1,"value":"a"}]}`: {400, api.CodeInvalidType},
+		`{"then":[]}`: {400, api.CodeUnknownField},
+		`{"success":[{"op":"get","key":"a","if":1}]}`:                                      {400, api.CodeUnknownField},
+		`{"success":[],"Success":[]}`:                                                      {400, api.CodeDuplicateField},
+		`{"success":[{"op":"get","key":"a","key":"b"}]}`:                                   {400, api.CodeDuplicateField},
+		`{"success":[{"op":"get","key":""}]}`:                                              {400, api.CodeEmptyKey},
+		`{"compare":[{"target":"exists","op":"=","value":true}]}`:                          {400, api.CodeEmptyKey},
+		`{"success":[{"op":"set","key":"a"}]}`:                                             {400, api.CodeInvalidOperation},
+		`{"success":[{"op":"delete_range","key":"","to":""}]}`:                             {400, api.CodeInvalidOperation},
+		nestedTxn(2, `{"op":"delete_range","key":"","to":""}`):                             {400, api.CodeInvalidOperation},
+		`{"success":[{"op":"delete_range","prefix":""}]}`:                                  {400, api.CodeInvalidOperation},
+		`{"compare":[{"key":"a","target":"version","op":"=","value":"1"}]}`:                {400, api.CodeInvalidOperation},
+		`{"success":[{"op":"put","key":"a","value":"1","lease":"-1"}]}`:                    {400, api.CodeInvalidLease},
+		`{"failure":[{"op":"get","key":"` + long + `"}]}`:                                  {413, api.CodeKeyTooLong},
+		`{"failure":[{"op":"put","key":"a","value":"` + strings.Repeat("v", 1001) + `"}]}`: {413, api.CodeValueTooLarge},
+		`{"failure":[` + many + `]}`:                                                       {413, api.CodeTooManyOperations},
+		`{"failure":"` + strings.Repeat("v", 10_000) + `"}`:                                {413, api.CodeBodyTooLarge},
 	} {
 		n := newStateNode()
 		n.limits = fsm.Limits{Key: 4096, Value: 1000, Operations: 128}
@@ -133,8 +133,8 @@ func TestBadTxns(t *testing.T) {
 		}
 	}
 	run(t, New(newStateNode(), Options{}), []step{
-		{"POST", "/txn?rev=1", "", `{}`, 400, codeUnsupportedParameter, ""},
-		{"GET", "/txn", "", "", 405, codeMethodNotAllowed, ""},
+		{"POST", "/txn?rev=1", "", `{}`, 400, api.CodeUnsupportedParameter, ""},
+		{"GET", "/txn", "", "", 405, api.CodeMethodNotAllowed, ""},
 	})
 }
 
@@ -151,7 +151,7 @@ func TestTxnNestedTooDeeplyNamesTheLimit(t *testing.T) {
 	}
 	for _, body := range []string{nestedTxn(6, get), nestedTxn(17, get), nestedTxn(200, get), strings.ReplaceAll(nestedTxn(6, get), `"txn":`, `"Txn":`)} {
 		w := call(h, "POST", "/txn", body)
-		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 413, codeTooManyOperations); !strings.Contains(p.Detail, "at most 5 deep") {
+		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 413, api.CodeTooManyOperations); !strings.Contains(p.Detail, "at most 5 deep") {
 			t.Errorf("%.200s: got %q, want the limit", body, p.Detail)
 		}
 	}
@@ -171,7 +171,7 @@ func FuzzTxn(f *testing.F) {
 			}
 			return
 		}
-		if result := fsm.New().Apply(1, 1, []*pbCommand{{Op: &commandpb.Command_Txn{Txn: txn}}})[0]; result.Err != nil && asFailure(refusedCommand(result.Err)).code != codeLeaseNotFound {
+		if result := fsm.New().Apply(1, 1, []*pbCommand{{Op: &commandpb.Command_Txn{Txn: txn}}})[0]; result.Err != nil && asFailure(refusedCommand(result.Err)).code != api.CodeLeaseNotFound {
 			t.Fatalf("%q: %v", body, result.Err)
 		}
 		var request api.TxnRequest

@@ -79,7 +79,7 @@ func (h *Handler) postUser(_ *response, _ *http.Request, _ string, body []byte) 
 // checkHash validates a password hash that is given instead of a password.
 func checkHash(password, hash string) error {
 	if hash != "" && password != "" {
-		return badRequest(codeInvalidPassword, "send either password or password_hash, not both")
+		return badRequest(api.CodeInvalidPassword, "send either password or password_hash, not both")
 	}
 	if hash == "" {
 		return nil
@@ -93,7 +93,7 @@ func hashFailure(err error) error {
 		return err
 	}
 	return &failure{
-		status: http.StatusServiceUnavailable, code: codeBusy, retry: true,
+		status: http.StatusServiceUnavailable, code: api.CodeBusy, retry: true,
 		detail: "too many passwords are being hashed; nothing was changed, try again soon",
 	}
 }
@@ -193,7 +193,7 @@ func permissionOf(p api.Permission) *commandpb.Permission {
 func rightOf(name string) (commandpb.Right, error) {
 	right, known := access.ParseRight(name)
 	if !known {
-		return 0, badRequest(codeInvalidPermission, "unknown permission %s: the administrative permissions are %s", quote(name), strings.Join(access.RightNames(), ", "))
+		return 0, badRequest(api.CodeInvalidPermission, "unknown permission %s: the administrative permissions are %s", quote(name), strings.Join(access.RightNames(), ", "))
 	}
 	return right, nil
 }
@@ -275,7 +275,7 @@ func (h *Handler) changeGrant(name string, body []byte, commandOf func(*commandp
 		return proposal{}, err
 	}
 	if req.Permission == nil && req.Right == "" {
-		return proposal{}, badRequest(codeMissingField, "the body has neither the field permission nor the field right: send a JSON object such as %s", example)
+		return proposal{}, badRequest(api.CodeMissingField, "the body has neither the field permission nor the field right: send a JSON object such as %s", example)
 	}
 	of := &commandpb.RolePermission{Role: name}
 	if req.Permission != nil {
@@ -307,7 +307,7 @@ func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byt
 		return proposal{}, err
 	}
 	if req.Enforced == nil {
-		return proposal{}, badRequest(codeMissingField, `missing field "enforced": send {"enforced":true} or {"enforced":false}`)
+		return proposal{}, badRequest(api.CodeMissingField, `missing field "enforced": send {"enforced":true} or {"enforced":false}`)
 	}
 	return proposal{
 		build: func(context.Context) (*commandpb.Command, error) {

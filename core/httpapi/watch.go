@@ -93,7 +93,7 @@ func parseWatch(r *http.Request) (q watchRequest, err error) {
 	case p.has("key"):
 		q.keys = fsm.Single(p.text("key"))
 		if p.err == nil && p.text("key") == "" {
-			return q, badRequest(codeEmptyKey, "empty key: a key must have at least one byte")
+			return q, badRequest(api.CodeEmptyKey, "empty key: a key must have at least one byte")
 		}
 	}
 	// A browser that reconnects repeats the query and adds its last position.
@@ -123,32 +123,32 @@ func (h *Handler) watchFailure(err error) *failure {
 	switch {
 	case errors.Is(err, watch.ErrClosed):
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeShuttingDown, retry: true,
+			status: http.StatusServiceUnavailable, code: api.CodeShuttingDown, retry: true,
 			detail: err.Error() + ": resume at another node from the last event's id",
 		}
 	case errors.Is(err, node.ErrNoLeader):
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeNoLeader, retry: true,
+			status: http.StatusServiceUnavailable, code: api.CodeNoLeader, retry: true,
 			detail: err.Error() + ", so this node may be missing changes: resume at another node from the last event's id",
 		}
 	case errors.Is(err, watch.ErrOverShare):
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeTooManyWatches, retry: true,
+			status: http.StatusServiceUnavailable, code: api.CodeTooManyWatches, retry: true,
 			detail: "this client holds most of the watches that this node allows, and the rest are kept for others: close some, or ask another node",
 		}
 	case errors.Is(err, watch.ErrTooMany):
 		return &failure{
-			status: http.StatusServiceUnavailable, code: codeTooManyWatches, retry: true,
+			status: http.StatusServiceUnavailable, code: api.CodeTooManyWatches, retry: true,
 			detail: fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.opts.MaxWatches),
 		}
 	case errors.As(err, &compacted):
 		return &failure{
-			status: http.StatusGone, code: codeCompacted, oldest: compacted.Oldest,
+			status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest,
 			detail: fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, resyncAdvice),
 		}
 	case errors.As(err, &restored):
 		return &failure{
-			status: http.StatusGone, code: codeCompacted, newest: &restored.Newest,
+			status: http.StatusGone, code: api.CodeCompacted, newest: &restored.Newest,
 			detail: fmt.Sprintf("%v. Read the keys again%s", err, resyncAdvice),
 		}
 	}

@@ -319,7 +319,7 @@ func TestWatchOfLostHistory(t *testing.T) {
 		s.Replace(ahead.State()) // a leader's snapshot
 		m, err := stream.next()
 		var p api.Problem
-		if json.Unmarshal([]byte(m.data), &p) != nil || err != nil || m.event != "error" || p.Status != 410 || p.Code != codeCompacted || p.OldestRevision != 40 {
+		if json.Unmarshal([]byte(m.data), &p) != nil || err != nil || m.event != "error" || p.Status != 410 || p.Code != api.CodeCompacted || p.OldestRevision != 40 {
 			t.Errorf("got %+v, %v", m, err)
 		}
 		if m, err := stream.next(); !errors.Is(err, io.EOF) {
@@ -327,7 +327,7 @@ func TestWatchOfLostHistory(t *testing.T) {
 		}
 		for _, how := range []string{"", "&wait=1s"} {
 			w := call(s.handler, "GET", "/watch?prefix=&since=39"+how, "")
-			p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, codeCompacted)
+			p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, api.CodeCompacted)
 			if p.OldestRevision != 40 {
 				t.Errorf("the oldest revision: got %d, want 40", p.OldestRevision)
 			}
@@ -346,7 +346,7 @@ func TestSlowWatch(t *testing.T) {
 	watchBubble(t, Options{MaxWatches: 2}, func(t *testing.T, s *watched) {
 		slow, quick := s.watch(t, "key=a", ""), s.watch(t, "key=a", "")
 		w := call(s.handler, "GET", "/watch?key=a", "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeTooManyWatches)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeTooManyWatches)
 		quick.want(progress("0", 0))
 		began := time.Now()
 		for i := range 10 {
@@ -391,7 +391,7 @@ func TestShutdownEndsWatches(t *testing.T) {
 		began := time.Now()
 		down := make(chan error, 1)
 		go func() { down <- s.server.Shutdown(t.Context()) }()
-		if m, err := stream.next(); err != nil || m.event != "error" || !strings.Contains(m.data, codeShuttingDown) {
+		if m, err := stream.next(); err != nil || m.event != "error" || !strings.Contains(m.data, api.CodeShuttingDown) {
 			t.Errorf("got %+v, %v", m, err)
 		}
 		if m, err := stream.next(); !errors.Is(err, io.EOF) {
@@ -404,7 +404,7 @@ func TestShutdownEndsWatches(t *testing.T) {
 			t.Errorf("Shutdown took %v: %v", time.Since(began), err)
 		}
 		w := call(s.handler, "GET", "/watch?prefix=a", "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeShuttingDown)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeShuttingDown)
 	})
 }
 
@@ -414,12 +414,12 @@ func TestLeaderlessNodeEndsWatches(t *testing.T) {
 		stream.want(progress("0", 0))
 		time.AfterFunc(time.Second, func() { s.cutOff.Store(true) })
 		w := call(s.handler, "GET", "/watch?prefix=a&wait=5m", "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeNoLeader)
-		if m, err := stream.next(); err != nil || m.event != "error" || !strings.Contains(m.data, codeNoLeader) {
-			t.Errorf("got %+v, %v, want the error %s", m, err, codeNoLeader)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeNoLeader)
+		if m, err := stream.next(); err != nil || m.event != "error" || !strings.Contains(m.data, api.CodeNoLeader) {
+			t.Errorf("got %+v, %v, want the error %s", m, err, api.CodeNoLeader)
 		}
 		w = call(s.handler, "GET", "/watch?prefix=a", "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, codeNoLeader)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeNoLeader)
 
 		s.cutOff.Store(false)
 		again := s.watch(t, "prefix=a", "")
@@ -431,22 +431,22 @@ func TestLeaderlessNodeEndsWatches(t *testing.T) {
 func TestBadWatches(t *testing.T) {
 	h := New(newFed(), Options{})
 	for query, want := range map[string]string{
-		"":                                 codeInvalidParameter,
-		"since=1":                          codeInvalidParameter,
-		"key=a&prefix=b":                   codeInvalidParameter,
-		"prefix=a&to=b":                    codeInvalidParameter,
-		"key=a&key=b":                      codeInvalidParameter,
-		"key=":                             codeEmptyKey,
-		"key=a&since=":                     codeInvalidParameter,
-		"key=a&since=-1":                   codeInvalidParameter,
-		"key=a&since=1.0":                  codeInvalidParameter,
-		"key=a&since=1.-1":                 codeInvalidParameter,
-		"key=a&since=1.2.3":                codeInvalidParameter,
-		"key=a&since=99999999999999999999": codeInvalidParameter,
-		"key=a&wait=30":                    codeInvalidParameter,
-		"key=a&wait=-1s":                   codeInvalidParameter,
-		"key=a&wait=1h":                    codeInvalidParameter,
-		"key=a&timeout=1s":                 codeUnsupportedParameter,
+		"":                                 api.CodeInvalidParameter,
+		"since=1":                          api.CodeInvalidParameter,
+		"key=a&prefix=b":                   api.CodeInvalidParameter,
+		"prefix=a&to=b":                    api.CodeInvalidParameter,
+		"key=a&key=b":                      api.CodeInvalidParameter,
+		"key=":                             api.CodeEmptyKey,
+		"key=a&since=":                     api.CodeInvalidParameter,
+		"key=a&since=-1":                   api.CodeInvalidParameter,
+		"key=a&since=1.0":                  api.CodeInvalidParameter,
+		"key=a&since=1.-1":                 api.CodeInvalidParameter,
+		"key=a&since=1.2.3":                api.CodeInvalidParameter,
+		"key=a&since=99999999999999999999": api.CodeInvalidParameter,
+		"key=a&wait=30":                    api.CodeInvalidParameter,
+		"key=a&wait=-1s":                   api.CodeInvalidParameter,
+		"key=a&wait=1h":                    api.CodeInvalidParameter,
+		"key=a&timeout=1s":                 api.CodeUnsupportedParameter,
 	} {
 		w := call(h, "GET", "/watch?"+query, "")
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, want)
@@ -527,9 +527,9 @@ func TestEventSourceReconnects(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer only.Leave() // or full waits for it
-	handlers := map[string]*Handler{codeShuttingDown: closed, codeTooManyWatches: full}
+	handlers := map[string]*Handler{api.CodeShuttingDown: closed, api.CodeTooManyWatches: full}
 	for code, err := range map[string]error{
-		codeNotCaughtUp: node.ErrNotCaughtUp, codeRevisionNotReached: node.ErrRevisionNotReached, codeNoLeader: node.ErrNoLeader,
+		api.CodeNotCaughtUp: node.ErrNotCaughtUp, api.CodeRevisionNotReached: node.ErrRevisionNotReached, api.CodeNoLeader: node.ErrNoLeader,
 	} {
 		n := newFed()
 		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, err }
@@ -553,7 +553,7 @@ func TestEventSourceReconnects(t *testing.T) {
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, code)
 	}
 	w := send(full, http.MethodGet, "/watch?key=", acceptEvents, "")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusBadRequest, codeEmptyKey)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusBadRequest, api.CodeEmptyKey)
 }
 
 // An EventSource that has missed changes is told so and continues. Otherwise it would request the
@@ -598,7 +598,7 @@ func (e events) wantReset(id string) {
 	e.t.Helper()
 	m, err := e.next()
 	var p api.Problem
-	if json.Unmarshal([]byte(m.data), &p) != nil || err != nil || m.event != api.EventReset || m.id != id || p.Code != codeCompacted {
+	if json.Unmarshal([]byte(m.data), &p) != nil || err != nil || m.event != api.EventReset || m.id != id || p.Code != api.CodeCompacted {
 		e.t.Fatalf("got %+v, %v, want a reset at %s", m, err, id)
 	}
 	if m, err := e.next(); err != nil || m.event != api.EventProgress || m.id != id {

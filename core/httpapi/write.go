@@ -74,7 +74,7 @@ func (h *Handler) parseDeleteKey(r *http.Request, key string) (keyWrite, error) 
 	case p.err != nil:
 		return k, p.err
 	case p.has("lease"):
-		return k, badRequest(codeUnsupportedParameter, "a delete takes no lease: leave it out")
+		return k, badRequest(api.CodeUnsupportedParameter, "a delete takes no lease: leave it out")
 	}
 	return k, checkKey(k.key, h.node.Limits())
 }
@@ -159,11 +159,11 @@ func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 	switch kind := d.PeekKind(); {
 	case kind == '{':
 	case jsoncheck.IsEmpty(body):
-		return nil, badRequest(codeMalformedJSON, "the body is empty: %s", example)
+		return nil, badRequest(api.CodeMalformedJSON, "the body is empty: %s", example)
 	case jsontext.Value(body).IsValid(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)):
-		return nil, badRequest(codeInvalidType, "the body is %s: %s", jsoncheck.Describe(kind), example)
+		return nil, badRequest(api.CodeInvalidType, "the body is %s: %s", jsoncheck.Describe(kind), example)
 	default:
-		return nil, badRequest(codeMalformedJSON, "malformed JSON at byte 0: %s", example)
+		return nil, badRequest(api.CodeMalformedJSON, "malformed JSON at byte 0: %s", example)
 	}
 	mutations, err := d.puts(l)
 	if err == nil {
@@ -173,7 +173,7 @@ func decodeWrite(body []byte, l fsm.Limits) ([]*commandpb.Mutation, error) {
 		return nil, jsonFailure(jsoncheck.Explain(body, err))
 	}
 	if len(mutations) == 0 {
-		return nil, badRequest(codeEmptyObject, `the object has no keys: send at least one, such as {"key":"value"}`)
+		return nil, badRequest(api.CodeEmptyObject, `the object has no keys: send at least one, such as {"key":"value"}`)
 	}
 	return mutations, nil
 }
@@ -196,7 +196,7 @@ func (d *bodyDecoder) puts(l fsm.Limits) (mutations []*commandpb.Mutation, err e
 			return nil, err
 		}
 		if kind := d.PeekKind(); kind != '"' && jsoncheck.Describe(kind) != "" {
-			return nil, badRequest(codeInvalidType, "the value of %s is %s: values must be strings in double quotes", quote(string(key)), jsoncheck.Describe(kind))
+			return nil, badRequest(api.CodeInvalidType, "the value of %s is %s: values must be strings in double quotes", quote(string(key)), jsoncheck.Describe(kind))
 		}
 		value, err := d.text()
 		if err != nil {
@@ -226,16 +226,16 @@ func (d *bodyDecoder) text() ([]byte, error) {
 func checkKey(key []byte, l fsm.Limits) error {
 	switch {
 	case len(key) == 0:
-		return badRequest(codeEmptyKey, "empty key: a key must have at least one byte")
+		return badRequest(api.CodeEmptyKey, "empty key: a key must have at least one byte")
 	case len(key) > l.Key:
-		return tooLarge(codeKeyTooLong, "the key %s has %d bytes: the limit is %d (the setting max_key_bytes, which PATCH /settings changes)", quote(string(key)), len(key), l.Key)
+		return tooLarge(api.CodeKeyTooLong, "the key %s has %d bytes: the limit is %d (the setting max_key_bytes, which PATCH /settings changes)", quote(string(key)), len(key), l.Key)
 	}
 	return nil
 }
 
 func checkValue(key, value []byte, l fsm.Limits) error {
 	if len(value) > l.Value {
-		return tooLarge(codeValueTooLarge, "the value of %s has %d bytes: the limit is %d (the setting max_value_bytes, which PATCH /settings changes)", quote(string(key)), len(value), l.Value)
+		return tooLarge(api.CodeValueTooLarge, "the value of %s has %d bytes: the limit is %d (the setting max_value_bytes, which PATCH /settings changes)", quote(string(key)), len(value), l.Value)
 	}
 	return nil
 }
@@ -259,7 +259,7 @@ func checkDuplicate(seen map[string]struct{}, before []*commandpb.Mutation, key 
 		seen[string(key)] = struct{}{}
 	}
 	if again {
-		return seen, badRequest(codeDuplicateKey, "duplicate key %s: send each key once", quote(string(key)))
+		return seen, badRequest(api.CodeDuplicateKey, "duplicate key %s: send each key once", quote(string(key)))
 	}
 	return seen, nil
 }
@@ -292,7 +292,7 @@ func conditions(r *http.Request, key []byte) (compare []*commandpb.Compare, norm
 		}
 		revision, ok := api.ParseETag(tag)
 		if !ok {
-			return nil, nil, badRequest(codeInvalidCondition,
+			return nil, nil, badRequest(api.CodeInvalidCondition,
 				`the header %s is neither * nor one ETag: give the key's mod revision in double quotes, as in %[1]s: "12"`, c.header)
 		}
 		compare = append(compare, command.CompareModRevision(key, c.same, revision))
@@ -334,7 +334,7 @@ func changeKey(r *http.Request, m *commandpb.Mutation, reply replyFunc) (proposa
 			now = "has the ETag " + tag
 		}
 		return &failure{
-			status: http.StatusPreconditionFailed, code: codePreconditionFailed,
+			status: http.StatusPreconditionFailed, code: api.CodePreconditionFailed,
 			detail: fmt.Sprintf("precondition failed: the key %s %s; nothing was changed", quote(string(key)), now),
 		}
 	}}, nil
@@ -375,7 +375,7 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 	if session := r.Header[api.HeaderSession]; session != nil {
 		id, request, acknowledged, ok := api.ParseSession(strings.Join(session, ","))
 		if given != nil || !ok {
-			return badRequest(codeInvalidSession, "%s must be given once, without %s, as SESSION/REQUEST/ACKNOWLEDGED, such as 7/12/10: requests are numbered from 1, and the last number acknowledges all responses up to it",
+			return badRequest(api.CodeInvalidSession, "%s must be given once, without %s, as SESSION/REQUEST/ACKNOWLEDGED, such as 7/12/10: requests are numbered from 1, and the last number acknowledges all responses up to it",
 				api.HeaderSession, api.HeaderIdempotencyKey)
 		}
 		command.InSession(c, id, request, acknowledged)
@@ -385,7 +385,7 @@ func setIdempotency(r *http.Request, body []byte, c *commandpb.Command) error {
 		return nil
 	}
 	if len(given) != 1 || given[0] == "" || len(given[0]) > maxIdempotencyKey {
-		return badRequest(codeInvalidIdempotencyKey, "%s must be given once, with 1 to %d bytes: choose a new one for each write, such as a random UUID",
+		return badRequest(api.CodeInvalidIdempotencyKey, "%s must be given once, with 1 to %d bytes: choose a new one for each write, such as a random UUID",
 			api.HeaderIdempotencyKey, maxIdempotencyKey)
 	}
 	fingerprint := xxhash.New()
@@ -414,7 +414,7 @@ func sentAfter(r *http.Request, c *commandpb.Command) error {
 	}
 	answered, err := strconv.ParseUint(given[0], 10, 63)
 	if err != nil || len(given) != 1 {
-		return badRequest(codeInvalidIdempotencyKey, "%s must be given once: use its value from the last response before the write was first sent, or 0", api.HeaderAnswered)
+		return badRequest(api.CodeInvalidIdempotencyKey, "%s must be given once: use its value from the last response before the write was first sent, or 0", api.HeaderAnswered)
 	}
 	command.SentAfter(c, answered)
 	return nil

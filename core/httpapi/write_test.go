@@ -64,37 +64,37 @@ func TestBadRequests(t *testing.T) {
 		status               int
 		code                 string
 	}{
-		"malformed JSON":           {"POST", "/key", `{"a":`, 400, codeMalformedJSON},
-		"wrong type":               {"POST", "/key", `{"a":1}`, 400, codeInvalidType},
-		"empty object":             {"POST", "/key", `{}`, 400, codeEmptyObject},
-		"empty key in the body":    {"POST", "/key", `{"":"a"}`, 400, codeEmptyKey},
-		"key over the limit":       {"POST", "/key", `{"` + long + `":"a"}`, 413, codeKeyTooLong},
-		"value over the limit":     {"POST", "/key", `{"a":"` + strings.Repeat("v", 1<<20+1) + `"}`, 413, codeValueTooLarge},
-		"body over the limit":      {"POST", "/key", `{"a":"` + strings.Repeat("v", 4<<20) + `"}`, 413, codeBodyTooLarge},
-		"get, key over the limit":  {"GET", "/key/" + long, "", 413, codeKeyTooLong},
-		"delete, key over limit":   {"DELETE", "/key/" + long, "", 413, codeKeyTooLong},
-		"get of no key":            {"GET", "/key/", "", 400, codeEmptyKey},
-		"get of no key, no slash":  {"GET", "/key", "", 400, codeEmptyKey},
-		"delete of no key":         {"DELETE", "/key/", "", 400, codeEmptyKey},
-		"delete of no key, either": {"DELETE", "/key", "", 400, codeEmptyKey},
-		"write parameter":          {"POST", "/key?lease=1", `{"a":"b"}`, 400, codeUnsupportedParameter},
-		"delete parameter":         {"DELETE", "/key/a?rev=1", "", 400, codeUnsupportedParameter},
-		"delete with consistency":  {"DELETE", "/key/a?consistency=stale", "", 400, codeUnsupportedParameter},
-		"unknown parameter":        {"GET", "/key/a?consistency=stale&x", "", 400, codeUnsupportedParameter},
-		"unreadable query":         {"GET", "/key/a?x=%zz", "", 400, codeInvalidParameter},
-		"semicolon in the query":   {"GET", "/key/a?consistency=stale;x=1", "", 400, codeInvalidParameter},
-		"status parameter":         {"GET", "/status?x=1", "", 400, codeUnsupportedParameter},
-		"unknown path":             {"GET", "/keyz", "", 404, codeNotFound},
-		"root":                     {"GET", "/", "", 404, codeNotFound},
-		"path below status":        {"GET", "/status/", "", 404, codeNotFound},
-		"member without an id":     {"DELETE", "/cluster/", "", 404, codeNotFound},
-		"case":                     {"GET", "/KEY/a", "", 404, codeNotFound},
-		"unknown method":           {"BREW", "/key/a", "", 405, codeMethodNotAllowed},
-		"put of no key":            {"PUT", "/key", "", 405, codeMethodNotAllowed},
-		"post to a key":            {"POST", "/key/a", `{"a":"b"}`, 405, codeMethodNotAllowed},
-		"delete of the status":     {"DELETE", "/status", "", 405, codeMethodNotAllowed},
-		"get of join":              {"GET", "/join", "", 405, codeMethodNotAllowed},
-		"get of a member":          {"GET", "/cluster/n1", "", 405, codeMethodNotAllowed},
+		"malformed JSON":           {"POST", "/key", `{"a":`, 400, api.CodeMalformedJSON},
+		"wrong type":               {"POST", "/key", `{"a":1}`, 400, api.CodeInvalidType},
+		"empty object":             {"POST", "/key", `{}`, 400, api.CodeEmptyObject},
+		"empty key in the body":    {"POST", "/key", `{"":"a"}`, 400, api.CodeEmptyKey},
+		"key over the limit":       {"POST", "/key", `{"` + long + `":"a"}`, 413, api.CodeKeyTooLong},
+		"value over the limit":     {"POST", "/key", `{"a":"` + strings.Repeat("v", 1<<20+1) + `"}`, 413, api.CodeValueTooLarge},
+		"body over the limit":      {"POST", "/key", `{"a":"` + strings.Repeat("v", 4<<20) + `"}`, 413, api.CodeBodyTooLarge},
+		"get, key over the limit":  {"GET", "/key/" + long, "", 413, api.CodeKeyTooLong},
+		"delete, key over limit":   {"DELETE", "/key/" + long, "", 413, api.CodeKeyTooLong},
+		"get of no key":            {"GET", "/key/", "", 400, api.CodeEmptyKey},
+		"get of no key, no slash":  {"GET", "/key", "", 400, api.CodeEmptyKey},
+		"delete of no key":         {"DELETE", "/key/", "", 400, api.CodeEmptyKey},
+		"delete of no key, either": {"DELETE", "/key", "", 400, api.CodeEmptyKey},
+		"write parameter":          {"POST", "/key?lease=1", `{"a":"b"}`, 400, api.CodeUnsupportedParameter},
+		"delete parameter":         {"DELETE", "/key/a?rev=1", "", 400, api.CodeUnsupportedParameter},
+		"delete with consistency":  {"DELETE", "/key/a?consistency=stale", "", 400, api.CodeUnsupportedParameter},
+		"unknown parameter":        {"GET", "/key/a?consistency=stale&x", "", 400, api.CodeUnsupportedParameter},
+		"unreadable query":         {"GET", "/key/a?x=%zz", "", 400, api.CodeInvalidParameter},
+		"semicolon in the query":   {"GET", "/key/a?consistency=stale;x=1", "", 400, api.CodeInvalidParameter},
+		"status parameter":         {"GET", "/status?x=1", "", 400, api.CodeUnsupportedParameter},
+		"unknown path":             {"GET", "/keyz", "", 404, api.CodeNotFound},
+		"root":                     {"GET", "/", "", 404, api.CodeNotFound},
+		"path below status":        {"GET", "/status/", "", 404, api.CodeNotFound},
+		"member without an id":     {"DELETE", "/cluster/", "", 404, api.CodeNotFound},
+		"case":                     {"GET", "/KEY/a", "", 404, api.CodeNotFound},
+		"unknown method":           {"BREW", "/key/a", "", 405, api.CodeMethodNotAllowed},
+		"put of no key":            {"PUT", "/key", "", 405, api.CodeMethodNotAllowed},
+		"post to a key":            {"POST", "/key/a", `{"a":"b"}`, 405, api.CodeMethodNotAllowed},
+		"delete of the status":     {"DELETE", "/status", "", 405, api.CodeMethodNotAllowed},
+		"get of join":              {"GET", "/join", "", 405, api.CodeMethodNotAllowed},
+		"get of a member":          {"GET", "/cluster/n1", "", 405, api.CodeMethodNotAllowed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newFake("n1")
@@ -143,7 +143,7 @@ func TestUnsupportedHeaders(t *testing.T) {
 				}
 				continue
 			}
-			wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, codeUnsupportedHeader)
+			wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, api.CodeUnsupportedHeader)
 			if n.proposed() != 0 {
 				t.Errorf("%s with %s was proposed", method, name)
 			}
@@ -222,27 +222,27 @@ func TestWriteErrors(t *testing.T) {
 		code    string
 		unknown bool
 	}{
-		"no leader":          {err: node.ErrNoLeader, status: 503, code: codeNoLeader},
-		"no leader, why":     {err: fmt.Errorf("%w: it moves", node.ErrNoLeader), status: 503, code: codeNoLeader},
-		"busy":               {err: node.ErrBusy, status: 503, code: codeBusy},
-		"closed":             {err: node.ErrClosed, status: 503, code: codeShuttingDown},
-		"unknown":            {err: node.ErrUnknownOutcome, status: 504, code: codeOutcomeUnknown, unknown: true},
-		"unknown, closed":    {err: fmt.Errorf("%w: %w", node.ErrUnknownOutcome, node.ErrClosed), status: 504, code: codeOutcomeUnknown, unknown: true},
-		"unknown, no leader": {err: errors.Join(node.ErrNoLeader, node.ErrUnknownOutcome), status: 504, code: codeOutcomeUnknown, unknown: true},
+		"no leader":          {err: node.ErrNoLeader, status: 503, code: api.CodeNoLeader},
+		"no leader, why":     {err: fmt.Errorf("%w: it moves", node.ErrNoLeader), status: 503, code: api.CodeNoLeader},
+		"busy":               {err: node.ErrBusy, status: 503, code: api.CodeBusy},
+		"closed":             {err: node.ErrClosed, status: 503, code: api.CodeShuttingDown},
+		"unknown":            {err: node.ErrUnknownOutcome, status: 504, code: api.CodeOutcomeUnknown, unknown: true},
+		"unknown, closed":    {err: fmt.Errorf("%w: %w", node.ErrUnknownOutcome, node.ErrClosed), status: 504, code: api.CodeOutcomeUnknown, unknown: true},
+		"unknown, no leader": {err: errors.Join(node.ErrNoLeader, node.ErrUnknownOutcome), status: 504, code: api.CodeOutcomeUnknown, unknown: true},
 		"unknown, not leader": {
 			err:    errors.Join(&node.NotLeaderError{Leader: node.Peer{ID: "n2"}}, node.ErrUnknownOutcome),
-			status: 504, code: codeOutcomeUnknown, unknown: true,
+			status: 504, code: api.CodeOutcomeUnknown, unknown: true,
 		},
-		"deadline":         {err: context.DeadlineExceeded, status: 504, code: codeOutcomeUnknown, unknown: true},
-		"canceled":         {err: context.Canceled, status: 504, code: codeOutcomeUnknown, unknown: true},
-		"leadership moved": {err: &node.NotLeaderError{Leader: node.Peer{ID: "n2"}}, status: 503, code: codeLeaderAddressUnknown},
-		"not foreseen":     {err: errors.New("surprise"), status: 500, code: codeInternal, unknown: true},
-		"refused":          {result: fsm.Result{Revision: 4, Err: errors.New("no")}, status: 422, code: codeRefused},
-		"refused, quota":   {result: fsm.Result{Err: fmt.Errorf("%w: 9", fsm.ErrFull)}, status: 507, code: codeQuotaExceeded},
-		"refused, answer":  {result: fsm.Result{Err: fsm.ErrAnswerTooLarge}, status: 413, code: codeAnswerTooLarge},
-		"refused, many":    {result: fsm.Result{Err: fsm.ErrTooMany}, status: 413, code: codeTooManyOperations},
-		"refused, empty":   {result: fsm.Result{Err: fsm.ErrEmptyKey}, status: 400, code: codeEmptyKey},
-		"refused, large":   {result: fsm.Result{Err: fmt.Errorf("%w: k", fsm.ErrTooLarge)}, status: 413, code: codeValueTooLarge},
+		"deadline":         {err: context.DeadlineExceeded, status: 504, code: api.CodeOutcomeUnknown, unknown: true},
+		"canceled":         {err: context.Canceled, status: 504, code: api.CodeOutcomeUnknown, unknown: true},
+		"leadership moved": {err: &node.NotLeaderError{Leader: node.Peer{ID: "n2"}}, status: 503, code: api.CodeLeaderAddressUnknown},
+		"not foreseen":     {err: errors.New("surprise"), status: 500, code: api.CodeInternal, unknown: true},
+		"refused":          {result: fsm.Result{Revision: 4, Err: errors.New("no")}, status: 422, code: api.CodeCommandRefused},
+		"refused, quota":   {result: fsm.Result{Err: fmt.Errorf("%w: 9", fsm.ErrFull)}, status: 507, code: api.CodeQuotaExceeded},
+		"refused, answer":  {result: fsm.Result{Err: fsm.ErrAnswerTooLarge}, status: 413, code: api.CodeAnswerTooLarge},
+		"refused, many":    {result: fsm.Result{Err: fsm.ErrTooMany}, status: 413, code: api.CodeTooManyOperations},
+		"refused, empty":   {result: fsm.Result{Err: fsm.ErrEmptyKey}, status: 400, code: api.CodeEmptyKey},
+		"refused, large":   {result: fsm.Result{Err: fmt.Errorf("%w: k", fsm.ErrTooLarge)}, status: 413, code: api.CodeValueTooLarge},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newFake("n1")
@@ -270,7 +270,7 @@ func TestWriteTimeout(t *testing.T) {
 		return fsm.Result{}, fmt.Errorf("%w: %w", node.ErrUnknownOutcome, ctx.Err())
 	}
 	w := call(New(n, Options{RequestTimeout: 10 * time.Millisecond}), "DELETE", "/key/a", "")
-	if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, codeOutcomeUnknown); p.Outcome != "unknown" {
+	if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown); p.Outcome != "unknown" {
 		t.Errorf("outcome: got %q", p.Outcome)
 	}
 }
@@ -299,7 +299,7 @@ func TestBodyLimitOfStreams(t *testing.T) {
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was only read
 	body, _ := io.ReadAll(resp.Body)
-	p := wantProblem(t, resp.StatusCode, resp.Header, string(body), 413, codeBodyTooLarge)
+	p := wantProblem(t, resp.StatusCode, resp.Header, string(body), 413, api.CodeBodyTooLarge)
 	if !strings.Contains(p.Detail, "1000") {
 		t.Errorf("the limit is not named: %s", p.Detail)
 	}
@@ -405,10 +405,10 @@ func TestPutKey(t *testing.T) {
 		{"GET", "/key/empty", "", "", 200, `{"empty":""}`, `"03"`},
 
 		{"GET", "/key/a//../b?rev=1", acceptBytes, "", 200, "\xff{\"", `"1"`},
-		{"GET", "/key/empty?rev=2", "", "", 404, codeKeyNotFound, ""},
-		{"GET", "/key/empty?rev=4", "", "", 400, codeFutureRevision, ""},
-		{"GET", "/key/empty?rev=0", "", "", 400, codeInvalidParameter, ""},
-		{"GET", "/key/empty?rev=3&rev=2", "", "", 400, codeInvalidParameter, ""},
+		{"GET", "/key/empty?rev=2", "", "", 404, api.CodeKeyNotFound, ""},
+		{"GET", "/key/empty?rev=4", "", "", 400, api.CodeFutureRevision, ""},
+		{"GET", "/key/empty?rev=0", "", "", 400, api.CodeInvalidParameter, ""},
+		{"GET", "/key/empty?rev=3&rev=2", "", "", 400, api.CodeInvalidParameter, ""},
 
 		{"GET", "/key/empty", `If-None-Match: "3"`, "", 304, "", `"03"`},
 		{"GET", "/key/empty", `If-None-Match: "1", W/"3"`, "", 304, "", `"03"`},
@@ -419,49 +419,49 @@ func TestPutKey(t *testing.T) {
 		{"GET", "/key/empty", acceptBytes + "\nIf-None-Match: \"03\"", "", 200, "", `"3"`},
 		{"GET", "/key/empty", acceptBytes + "\nIf-None-Match: W/\"03\"", "", 200, "", `"3"`},
 
-		{"PUT", "/key/a?lease=x", "", "1", 400, codeInvalidLease, ""},
-		{"PUT", "/key/a?lease=", "", "1", 400, codeInvalidLease, ""},
-		{"PUT", "/key/a?lease=77", "", "1", 404, codeLeaseNotFound, ""},
-		{"PUT", "/key/a?ttl=77", "", "1", 400, codeUnsupportedParameter, ""},
-		{"PUT", "/key/a", "Content-Encoding: gzip", "1", 400, codeUnsupportedHeader, ""},
-		{"PUT", "/key/a", "Content-Range: bytes 5-9/10", "1", 400, codeUnsupportedHeader, ""},
-		{"PUT", "/key/a", "Content-Type: Multipart/form-data; boundary=x", "--x", 400, codeUnsupportedHeader, ""},
-		{"POST", "/key", "Content-Type: multipart/form-data; boundary=x", "--x", 400, codeUnsupportedHeader, ""},
-		{"PUT", "/key/", "", "1", 405, codeMethodNotAllowed, ""},
-		{"PUT", "/key/" + strings.Repeat("k", 4097), "", "1", 413, codeKeyTooLong, ""},
-		{"PUT", "/key/a", "", strings.Repeat("v", 1001), 413, codeValueTooLarge, ""},
-		{"PUT", "/key/a", "", strings.Repeat("v", 2001), 413, codeBodyTooLarge, ""},
-		{"GET", "/key/a", "", "", 404, codeKeyNotFound, ""},
+		{"PUT", "/key/a?lease=x", "", "1", 400, api.CodeInvalidLease, ""},
+		{"PUT", "/key/a?lease=", "", "1", 400, api.CodeInvalidLease, ""},
+		{"PUT", "/key/a?lease=77", "", "1", 404, api.CodeLeaseNotFound, ""},
+		{"PUT", "/key/a?ttl=77", "", "1", 400, api.CodeUnsupportedParameter, ""},
+		{"PUT", "/key/a", "Content-Encoding: gzip", "1", 400, api.CodeUnsupportedHeader, ""},
+		{"PUT", "/key/a", "Content-Range: bytes 5-9/10", "1", 400, api.CodeUnsupportedHeader, ""},
+		{"PUT", "/key/a", "Content-Type: Multipart/form-data; boundary=x", "--x", 400, api.CodeUnsupportedHeader, ""},
+		{"POST", "/key", "Content-Type: multipart/form-data; boundary=x", "--x", 400, api.CodeUnsupportedHeader, ""},
+		{"PUT", "/key/", "", "1", 405, api.CodeMethodNotAllowed, ""},
+		{"PUT", "/key/" + strings.Repeat("k", 4097), "", "1", 413, api.CodeKeyTooLong, ""},
+		{"PUT", "/key/a", "", strings.Repeat("v", 1001), 413, api.CodeValueTooLarge, ""},
+		{"PUT", "/key/a", "", strings.Repeat("v", 2001), 413, api.CodeBodyTooLarge, ""},
+		{"GET", "/key/a", "", "", 404, api.CodeKeyNotFound, ""},
 	})
 }
 
 func TestConditions(t *testing.T) {
 	n := newStateNode()
 	run(t, New(n, Options{}), []step{
-		{"PUT", "/key/a", `If-Match: *`, "0", 412, codePreconditionFailed, ""},
-		{"PUT", "/key/a", `If-Match: "1"`, "0", 412, codePreconditionFailed, ""},
+		{"PUT", "/key/a", `If-Match: *`, "0", 412, api.CodePreconditionFailed, ""},
+		{"PUT", "/key/a", `If-Match: "1"`, "0", 412, api.CodePreconditionFailed, ""},
 		{"PUT", "/key/a", `If-None-Match: *`, "1", 200, `{"revision":1}`, `"1"`},
-		{"PUT", "/key/a", `If-None-Match: *`, "2", 412, codePreconditionFailed, `"1"`},
-		{"PUT", "/key/a", `If-None-Match: "1"`, "2", 412, codePreconditionFailed, `"1"`},
+		{"PUT", "/key/a", `If-None-Match: *`, "2", 412, api.CodePreconditionFailed, `"1"`},
+		{"PUT", "/key/a", `If-None-Match: "1"`, "2", 412, api.CodePreconditionFailed, `"1"`},
 		{"PUT", "/key/a", `If-Match: "1"`, "2", 200, `{"revision":2}`, `"2"`},
-		{"PUT", "/key/a", `If-Match: "1"`, "3", 412, codePreconditionFailed, `"2"`},
+		{"PUT", "/key/a", `If-Match: "1"`, "3", 412, api.CodePreconditionFailed, `"2"`},
 		{"PUT", "/key/a", `If-None-Match: "1"`, "3", 200, `{"revision":3}`, `"3"`},
-		{"DELETE", "/key/a", `If-Match: "2"`, "", 412, codePreconditionFailed, `"3"`},
+		{"DELETE", "/key/a", `If-Match: "2"`, "", 412, api.CodePreconditionFailed, `"3"`},
 		{"DELETE", "/key/a", "If-Match: *\nIf-None-Match: \"2\"", "", 200, `{"revision":4,"deleted":1}`, ""},
-		{"DELETE", "/key/a", `If-Match: *`, "", 412, codePreconditionFailed, ""},
+		{"DELETE", "/key/a", `If-Match: *`, "", 412, api.CodePreconditionFailed, ""},
 
 		// The ETag of the JSON form, and as compressing proxies alter it.
 		{"PUT", "/key/a", "", "5", 200, `{"revision":5}`, `"5"`},
 		{"PUT", "/key/a", `If-Match: "05"`, "6", 200, `{"revision":6}`, `"6"`},
 		{"PUT", "/key/a", `If-Match: W/"6"`, "7", 200, `{"revision":7}`, `"7"`},
 		{"PUT", "/key/a", `If-Match: "07-gzip"`, "8", 200, `{"revision":8}`, `"8"`},
-		{"PUT", "/key/a", `If-None-Match: W/"8-br"`, "9", 412, codePreconditionFailed, `"8"`},
-		{"DELETE", "/key/a", `If-Match: W/"7"`, "", 412, codePreconditionFailed, `"8"`},
+		{"PUT", "/key/a", `If-None-Match: W/"8-br"`, "9", 412, api.CodePreconditionFailed, `"8"`},
+		{"DELETE", "/key/a", `If-Match: W/"7"`, "", 412, api.CodePreconditionFailed, `"8"`},
 	})
 	proposed := n.proposed()
 	for _, tag := range []string{"", "1", `"1`, `"x"`, `"0"`, `W/1`, `"1-x"`, `"1", "2"`, `*, "1"`, `"-1"`, `"99999999999999999999"`} {
 		for _, header := range []string{"If-Match: ", "If-None-Match: "} {
-			run(t, New(n, Options{}), []step{{"PUT", "/key/a", header + tag, "x", 400, codeInvalidCondition, ""}})
+			run(t, New(n, Options{}), []step{{"PUT", "/key/a", header + tag, "x", 400, api.CodeInvalidCondition, ""}})
 		}
 	}
 	if n.proposed() != proposed {
@@ -476,7 +476,7 @@ func TestPutAtFollower(t *testing.T) {
 	follower := New(newFake("n2").follow(at("n1", s)), Options{})
 	run(t, follower, []step{
 		{"PUT", "/key/a%2F..", `If-None-Match: *`, "\xff", 200, `{"revision":1}`, `"1"`},
-		{"PUT", "/key/a/..", `If-None-Match: *`, "2", 412, codePreconditionFailed, `"1"`},
+		{"PUT", "/key/a/..", `If-None-Match: *`, "2", 412, api.CodePreconditionFailed, `"1"`},
 		{"PUT", "/key/a/..", `If-Match: W/"1"`, "3", 200, `{"revision":2}`, `"2"`},
 		{"GET", "/keys?consistency=leader&keys_only", "", "", 200, `{"revision":2,"items":[{"key":"a/..","create_revision":1,"mod_revision":2,"version":2,"lease":""}]}`, ""},
 		{"DELETE", "/keys?prefix=a", "", "", 200, `{"revision":3,"deleted":1}`, ""},
@@ -533,14 +533,14 @@ func TestIdempotencyKey(t *testing.T) {
 				target += "x"
 			}
 			w := send(h, c.method, target, headers, c.other)
-			wantProblem(t, w.Code, w.Header(), w.Body.String(), 422, codeKeyReused)
+			wantProblem(t, w.Code, w.Header(), w.Body.String(), 422, api.CodeIdempotencyKeyReused)
 		}
 		if got := leader.state.Revision(); got != uint64(i+1) {
 			t.Errorf("after %s %s the revision is %d, want %d", c.method, c.target, got, i+1)
 		}
 	}
 	for _, headers := range []string{"Idempotency-Key: ", "Idempotency-Key: a\nIdempotency-Key: b", "Idempotency-Key: " + strings.Repeat("k", 256)} {
-		run(t, h, []step{{"PUT", "/key/a", headers, "1", 400, codeInvalidIdempotencyKey, ""}})
+		run(t, h, []step{{"PUT", "/key/a", headers, "1", 400, api.CodeInvalidIdempotencyKey, ""}})
 	}
 }
 
@@ -560,19 +560,19 @@ func TestRetryAfterIdempotencyKeyExpired(t *testing.T) {
 		send(h, "PUT", "/key/a", "Idempotency-Key: last at the "+name, "2")
 		before := leader.state.Revision()
 		w := send(h, "PUT", "/key/a", again, "1")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 422, codeKeyExpired)
+		wantProblem(t, w.Code, w.Header(), w.Body.String(), 422, api.CodeIdempotencyKeyExpired)
 		if w.Header().Get(api.HeaderAnswered) == "" || leader.state.Revision() != before {
 			t.Errorf("%s: refused with %v, at revision %d and not %d", name, w.Header(), leader.state.Revision(), before)
 		}
 	}
-	run(t, New(leader, Options{}), []step{{"PUT", "/key/a", "Idempotency-Key: a\nKeyval-Answered: soon", "1", 400, codeInvalidIdempotencyKey, ""}})
+	run(t, New(leader, Options{}), []step{{"PUT", "/key/a", "Idempotency-Key: a\nKeyval-Answered: soon", "1", 400, api.CodeInvalidIdempotencyKey, ""}})
 }
 
 func TestUnknownOutcomeWithKey(t *testing.T) {
 	n := newFake("n1")
 	n.propose = func(context.Context) (fsm.Result, error) { return fsm.Result{}, node.ErrUnknownOutcome }
 	w := send(New(n, Options{}), "PUT", "/key/a", "Idempotency-Key: k", "1")
-	if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, codeOutcomeUnknown); !strings.Contains(p.Detail, "safe to send again") {
+	if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown); !strings.Contains(p.Detail, "safe to send again") {
 		t.Errorf("the detail does not say what to do: %s", p.Detail)
 	}
 }
@@ -589,7 +589,7 @@ func TestForwardedOnceWithKey(t *testing.T) {
 	h := New(newFake("n2").follow(at("n1", ls)), Options{})
 	defer h.Close()
 	w := send(h, "PUT", "/key/a", "Idempotency-Key: k", "1")
-	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, codeOutcomeUnknown)
+	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown)
 	if got := leader.proposed(); got != 1 {
 		t.Errorf("the write came to the leader %d times", got)
 	}
@@ -613,14 +613,14 @@ func TestSession(t *testing.T) {
 	}
 	run(t, h, []step{
 		{"DELETE", "/key/a", "Keyval-Session: 1/4/3", "", 200, `{"revision":3,"deleted":1}`, ""},
-		{"PUT", "/key/a", "Keyval-Session: 1/2/0", "2", 422, codeAcknowledged, ""},
-		{"PUT", "/key/a", "Keyval-Session: 9/1/0", "1", 422, codeSessionNotFound, ""},
-		{"PUT", "/key/a", "Keyval-Session: 1/5", "1", 400, codeInvalidSession, ""},
-		{"PUT", "/key/a", "Keyval-Session: 1/5/5", "1", 400, codeInvalidSession, ""},
-		{"PUT", "/key/a", "Keyval-Session: 0/5/4", "1", 400, codeInvalidSession, ""},
-		{"PUT", "/key/a", "Keyval-Session: 1/5/4\nIdempotency-Key: a", "1", 400, codeInvalidSession, ""},
-		{"DELETE", "/sessions/x", "", "", 400, codeInvalidSession, ""},
+		{"PUT", "/key/a", "Keyval-Session: 1/2/0", "2", 422, api.CodeRequestAcknowledged, ""},
+		{"PUT", "/key/a", "Keyval-Session: 9/1/0", "1", 422, api.CodeSessionNotFound, ""},
+		{"PUT", "/key/a", "Keyval-Session: 1/5", "1", 400, api.CodeInvalidSession, ""},
+		{"PUT", "/key/a", "Keyval-Session: 1/5/5", "1", 400, api.CodeInvalidSession, ""},
+		{"PUT", "/key/a", "Keyval-Session: 0/5/4", "1", 400, api.CodeInvalidSession, ""},
+		{"PUT", "/key/a", "Keyval-Session: 1/5/4\nIdempotency-Key: a", "1", 400, api.CodeInvalidSession, ""},
+		{"DELETE", "/sessions/x", "", "", 400, api.CodeInvalidSession, ""},
 		{"DELETE", "/sessions/1", "", "", 200, `{"revision":3}`, ""},
-		{"PUT", "/key/a", "Keyval-Session: 1/5/4", "5", 422, codeSessionNotFound, ""},
+		{"PUT", "/key/a", "Keyval-Session: 1/5/4", "5", 422, api.CodeSessionNotFound, ""},
 	})
 }

@@ -184,7 +184,7 @@ func (l *Link) verifyPeer(ctx context.Context, to nodeTransport, leader node.Pee
 		return &NotServedError{Leader: leader, Reason: NotKeyval}
 	case resp.StatusCode == http.StatusOK:
 		return nil
-	case err != nil || json.Unmarshal(body, &refused) != nil || refused.Code != "not_leader":
+	case err != nil || json.Unmarshal(body, &refused) != nil || refused.Code != api.CodeNotLeader:
 		return l.unreachable(leader, errors.New(strings.TrimSpace("it answered "+resp.Status+" "+refused.Detail)))
 	}
 	return &NotServedError{Leader: leader, Reason: OtherCluster, Cause: errors.New(refused.Detail)}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
@@ -338,8 +339,8 @@ func TestQuorumDoesNotCountMemberThatIsBehind(t *testing.T) {
 			"demotion": c.leader.SetVoting(t.Context(), "n1", false),
 			"removal":  c.leader.Remove(t.Context(), "n1", false),
 		} {
-			if refusal, ok := errors.AsType[*Refusal](err); !ok || refusal.Code != RefusedQuorum {
-				t.Errorf("%s of the healthy follower: got %v, want the refusal %q", name, err, RefusedQuorum)
+			if refusal, ok := errors.AsType[*Refusal](err); !ok || refusal.Code != api.RefusedQuorum {
+				t.Errorf("%s of the healthy follower: got %v, want the refusal %q", name, err, api.RefusedQuorum)
 			}
 		}
 		if err := c.leader.SetVoting(t.Context(), "n2", false); err != nil {
@@ -382,8 +383,8 @@ func TestTransferToMemberThatIsBehind(t *testing.T) {
 				for range 3 {
 					_, err = c.leader.MoveLeadership(t.Context(), "n2")
 				}
-				if refusal, ok := errors.AsType[*Refusal](err); !ok || refusal.Code != RefusedBehind {
-					t.Errorf("got %v, want the refusal %q", err, RefusedBehind)
+				if refusal, ok := errors.AsType[*Refusal](err); !ok || refusal.Code != api.RefusedBehind {
+					t.Errorf("got %v, want the refusal %q", err, api.RefusedBehind)
 				}
 				if _, err := c.leader.Propose(t.Context(), command.Write(command.Put([]byte("k"), nil))); err != nil {
 					t.Errorf("a write afterwards: %v", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -38,7 +39,7 @@ func TestClusterUsesTheNewestVersionOfAll(t *testing.T) {
 
 		var refused *Refusal
 		_, err = leader.Join(t.Context(), JoinRequest{Peer: Peer{ID: "old", RaftAddr: "old"}, Incarnation: 99, CommandVersion: command.Version - 1})
-		if !errors.As(err, &refused) || refused.Code != RefusedTooOld {
+		if !errors.As(err, &refused) || refused.Code != api.RefusedTooOld {
 			t.Errorf("an older release may join: %v", err)
 		}
 	})

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 func TestMemberCannotTakeAddressInUse(t *testing.T) {
@@ -15,8 +17,8 @@ func TestMemberCannotTakeAddressInUse(t *testing.T) {
 		r := nodes[1].cfg.Record()
 		for _, r.RaftAddr = range []string{"raft-n0", "raft-n2"} {
 			var refused *Refusal
-			if _, err := nodes[0].Join(t.Context(), r); !errors.As(err, &refused) || refused.Code != RefusedAddressClash {
-				t.Errorf("%s: got %v, want %s", r.RaftAddr, err, RefusedAddressClash)
+			if _, err := nodes[0].Join(t.Context(), r); !errors.As(err, &refused) || refused.Code != api.RefusedAddressClash {
+				t.Errorf("%s: got %v, want %s", r.RaftAddr, err, api.RefusedAddressClash)
 			}
 		}
 	})

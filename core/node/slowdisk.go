@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 	"github.com/forkbikash/keyval/core/node/internal/raftguard"
@@ -225,7 +226,7 @@ func (n *Node) checkDiskOf(ctx context.Context, id raft.ServerID) error {
 	_, _ = n.Propose(ctx, command.Noop()) // only the member's write matters
 	for n.tooSlowToLead(id) {
 		if disk, _ := n.raft.DiskOf(id); !n.pause(ctx) {
-			return &Refusal{RefusedBehind, fmt.Sprintf("%s cannot lead while its disk takes %v per write, which is too slow to win an election: check what else uses that disk",
+			return &Refusal{api.RefusedBehind, fmt.Sprintf("%s cannot lead while its disk takes %v per write, which is too slow to win an election: check what else uses that disk",
 				id, disk.Latency().Round(time.Millisecond))}
 		}
 	}

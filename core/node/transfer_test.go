@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/node/internal/peers"
 )
@@ -126,7 +127,7 @@ func TestLeadershipMovesOnRequest(t *testing.T) {
 		leader, gone := net.leader(), old
 		net.isolate(gone)
 		time.Sleep(10 * time.Second)
-		for id, want := range map[string]RefusalCode{gone.ID(): RefusedUnreachable, "stranger": RefusedNotMember} {
+		for id, want := range map[string]string{gone.ID(): api.RefusedUnreachable, "stranger": api.RefusedNotMember} {
 			var refusal *Refusal
 			if _, err := leader.MoveLeadership(t.Context(), id); !errors.As(err, &refusal) || refusal.Code != want || net.leader() != leader {
 				t.Errorf("to %s gave %v, want %s", id, err, want)
@@ -160,7 +161,7 @@ func TestConcurrentLeadershipTransfers(t *testing.T) {
 	})
 }
 
-func refusedAs(t *testing.T, what string, err error, code RefusalCode) {
+func refusedAs(t *testing.T, what string, err error, code string) {
 	t.Helper()
 	var r *Refusal
 	if !errors.As(err, &r) || r.Code != code {
@@ -185,7 +186,7 @@ func TestDrainedLeaderHandsOver(t *testing.T) {
 			t.Errorf("the members are %+v", leader.Cluster().Members)
 		}
 		_, err := leader.MoveLeadership(t.Context(), first.ID())
-		refusedAs(t, "to the drained node", err, RefusedDrained)
+		refusedAs(t, "to the drained node", err, api.RefusedDrained)
 		if to, err := leader.MoveLeadership(t.Context(), ""); err != nil || to == first.ID() {
 			t.Errorf("to any other: %s, %v", to, err)
 		}
@@ -195,7 +196,7 @@ func TestDrainedLeaderHandsOver(t *testing.T) {
 			return ok && known.ID == net.leader().ID()
 		})
 
-		refusedAs(t, "a stranger", net.leader().SetDrained(t.Context(), "n9", true), RefusedNotMember)
+		refusedAs(t, "a stranger", net.leader().SetDrained(t.Context(), "n9", true), api.RefusedNotMember)
 		if err := first.SetDrained(t.Context(), "n0", true); !errors.As(err, new(*NotLeaderError)) {
 			t.Errorf("a follower gave %v", err)
 		}
@@ -220,7 +221,7 @@ func TestDrainedNodeLeadsAsLastResort(t *testing.T) {
 		leader := net.leader()
 		net.put(leader, "k", "v")
 		_, err := leader.MoveLeadership(t.Context(), "")
-		refusedAs(t, "to any other", err, RefusedDrained)
+		refusedAs(t, "to any other", err, api.RefusedDrained)
 
 		// A stopping node still transfers leadership.
 		time.Sleep(time.Second)
@@ -364,7 +365,7 @@ func TestTransferToSlowDisk(t *testing.T) {
 		leader, term := nodes[0], nodes[0].Term()
 		for _, id := range []string{"n2", ""} {
 			_, err := leader.MoveLeadership(t.Context(), id)
-			if refusedAs(t, "to a slow member", err, RefusedBehind); err == nil || !strings.Contains(err.Error(), "disk takes 700ms") {
+			if refusedAs(t, "to a slow member", err, api.RefusedBehind); err == nil || !strings.Contains(err.Error(), "disk takes 700ms") {
 				t.Fatalf("got %v, want an error that names the disk", err)
 			}
 		}

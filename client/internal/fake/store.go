@@ -78,12 +78,12 @@ func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 var (
-	noKey    = api.Problem{Status: http.StatusNotFound, Code: "key_not_found"}
-	noLease  = api.Problem{Status: http.StatusNotFound, Code: "lease_not_found"}
-	conflict = api.Problem{Status: http.StatusPreconditionFailed, Code: "precondition_failed"}
+	noKey    = api.Problem{Status: http.StatusNotFound, Code: api.CodeKeyNotFound}
+	noLease  = api.Problem{Status: http.StatusNotFound, Code: api.CodeLeaseNotFound}
+	conflict = api.Problem{Status: http.StatusPreconditionFailed, Code: api.CodePreconditionFailed}
 
-	compacted  = api.Problem{Status: http.StatusGone, Code: "compacted"}
-	notReached = api.Problem{Status: http.StatusServiceUnavailable, Code: "revision_not_reached"}
+	compacted  = api.Problem{Status: http.StatusGone, Code: api.CodeCompacted}
+	notReached = api.Problem{Status: http.StatusServiceUnavailable, Code: api.CodeRevisionNotReached}
 )
 
 func (s *Store) serve(header http.Header, r *http.Request, body []byte) (answer any, refusal api.Problem) {

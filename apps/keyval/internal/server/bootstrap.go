@@ -12,6 +12,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/reply"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/bootstrap"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/rafttransport"
 )
@@ -64,21 +65,21 @@ func serveGreeting(n *bootstrap.Node, w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		refuse(http.StatusMethodNotAllowed, "method_not_allowed", "this path accepts only POST, from nodes that are forming a cluster")
+		refuse(http.StatusMethodNotAllowed, api.CodeMethodNotAllowed, "this path accepts only POST, from nodes that are forming a cluster")
 		return
 	}
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
-		refuse(http.StatusForbidden, "cross_origin", "cross-origin request refused")
+		refuse(http.StatusForbidden, api.CodeCrossOrigin, "cross-origin request refused")
 		return
 	}
 	var g bootstrap.Greeting
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxGreeting)).Decode(&g); err != nil {
-		refuse(http.StatusBadRequest, "malformed_json", "the body is not a node's greeting")
+		refuse(http.StatusBadRequest, api.CodeMalformedJSON, "the body is not a node's greeting")
 		return
 	}
 	mine, err := n.Greet(g)
 	if err != nil {
-		refuse(http.StatusInternalServerError, "internal", err.Error())
+		refuse(http.StatusInternalServerError, api.CodeInternal, err.Error())
 		return
 	}
 	reply.JSON(w, http.StatusOK, mine)

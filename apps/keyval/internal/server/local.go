@@ -130,7 +130,7 @@ func (s *server) serveProgram(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if why := s.whyForming(); why != "" && !s.id.Stateful && !s.waitedForOthers.Load() {
-		reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, why))
+		reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, api.CodeStarting, why))
 		return
 	}
 	if p := s.checkLocalUser(r.Context(), h); p != nil {
@@ -150,7 +150,7 @@ func (s *server) checkLocalUser(ctx context.Context, h *httpapi.Handler) *api.Pr
 		return known || !rules.Enforced()
 	}
 	behind := func() *api.Problem {
-		return reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, fmt.Sprintf("this node has to catch up with a leader before it can check the user %q", name))
+		return reply.NewProblem(http.StatusServiceUnavailable, api.CodeStarting, fmt.Sprintf("this node has to catch up with a leader before it can check the user %q", name))
 	}
 	switch {
 	case name != authority.RootUser && s.isCatchingUp(): // its permissions may be in the rest of the log
@@ -167,7 +167,7 @@ func (s *server) checkLocalUser(ctx context.Context, h *httpapi.Handler) *api.Pr
 		return nil
 	}
 	detail := fmt.Sprintf("the embedded node's client acts as the user %q, who does not exist: create that user with keyval user add, or change Config.User", name)
-	return reply.NewProblem(http.StatusUnauthorized, "unauthorized", detail)
+	return reply.NewProblem(http.StatusUnauthorized, api.CodeUnauthorized, detail)
 }
 
 // userSyncTimeout is how long one request waits for a user that may just have been created.

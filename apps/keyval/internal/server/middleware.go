@@ -90,7 +90,7 @@ func (g *gate) refuse(w http.ResponseWriter, r *http.Request) {
 			Checks: []api.Check{{Name: "started", Reason: reason}},
 		})
 	default:
-		problem := reply.NewProblem(http.StatusServiceUnavailable, reply.CodeStarting, reason)
+		problem := reply.NewProblem(http.StatusServiceUnavailable, api.CodeStarting, reason)
 		if httpapi.RetryEventStream(w, r, *problem) {
 			return
 		}
@@ -123,7 +123,7 @@ func (c Config) CheckHost(next http.Handler) http.Handler {
 		host, _, _ := strings.Cut(r.Host, ":")
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
-		reply.Problem(w, reply.NewProblem(http.StatusForbidden, reply.CodeUnknownHost,
+		reply.Problem(w, reply.NewProblem(http.StatusForbidden, api.CodeUnknownHost,
 			fmt.Sprintf("a browser asked for the unknown host %.255s, which could be DNS rebinding: "+
 				"if the name is yours, add it to the node's -allowed-hosts; otherwise use an IP address or localhost", host)))
 	})

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 )
@@ -46,9 +47,9 @@ func (mg *Manager) AnnounceMember(ctx context.Context, wanted uint64, urls []str
 	}
 	switch {
 	case wanted != 0 && mg.isListed(wanted):
-		return 0, refuse(refusedIDClash, "another member has the id %x", wanted)
+		return 0, refuse(api.RefusedIDClash, "another member has the id %x", wanted)
 	case len(mg.raft.State().Announcements()) >= maxAnnouncements:
-		return 0, refuse(refusedInvalid, "%d members were added and have not started: start or remove them first", maxAnnouncements)
+		return 0, refuse(api.RefusedInvalid, "%d members were added and have not started: start or remove them first", maxAnnouncements)
 	}
 	id = cmp.Or(wanted, newEtcdID())
 	if err := mg.announce(ctx, &pb.Announcement{EtcdId: id, PeerUrls: urls, Learner: learner}); err != nil {
@@ -101,20 +102,20 @@ func (mg *Manager) RemoveByEtcdID(ctx context.Context, etcdID uint64) error {
 }
 
 func errNotListed(etcdID uint64) error {
-	return refuse(refusedNotMember, "no member has the id %x", etcdID)
+	return refuse(api.RefusedNotMember, "no member has the id %x", etcdID)
 }
 
 // checkPeerURLs returns an error unless the member with the given id, or a new one if that is 0, can
 // have these URLs.
 func (mg *Manager) checkPeerURLs(etcdID uint64, urls []string) error {
 	if len(urls) == 0 || len(strings.Join(urls, ",")) > MaxURLs || strings.Contains(strings.Join(urls, ""), ",") {
-		return refuse(refusedInvalid, "a member needs peer URLs without commas, of at most %d bytes in all", MaxURLs)
+		return refuse(api.RefusedInvalid, "a member needs peer URLs without commas, of at most %d bytes in all", MaxURLs)
 	}
 	clash := func(id uint64, addrs []string) error {
 		if id == etcdID || !hasAddr(urls, addrs...) {
 			return nil
 		}
-		return refuse(refusedAddressClash, "one of the peer URLs belongs to member %x", id)
+		return refuse(api.RefusedAddressClash, "one of the peer URLs belongs to member %x", id)
 	}
 	for _, s := range mg.servers() {
 		m := mg.record(string(s.ID))

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/outcome"
@@ -48,7 +49,7 @@ func (mg *Manager) removeLocked(ctx context.Context, id string, force bool) erro
 	}
 	if found.Suffrage == raft.Voter {
 		if len(voters) == 0 {
-			return refuse(refusedLastVoter, "%s is the only voter: without it there is no cluster", id)
+			return refuse(api.RefusedLastVoter, "%s is the only voter: without it there is no cluster", id)
 		}
 		if !force {
 			if err := mg.checkQuorum(ctx, id, voters, "remove or restart the dead voters first, or force the removal"); err != nil {
@@ -85,7 +86,7 @@ func (mg *Manager) member(id string) (found raft.Server, others []raft.ServerID,
 		}
 	}
 	if found.ID == "" {
-		return found, nil, refuse(refusedNotMember, "no member has the id %s: GET /cluster lists them", id)
+		return found, nil, refuse(api.RefusedNotMember, "no member has the id %s: GET /cluster lists them", id)
 	}
 	return found, others, nil
 }
@@ -110,11 +111,11 @@ func (mg *Manager) checkQuorum(ctx context.Context, id string, voters []raft.Ser
 	slices.Sort(alive)
 	need := len(voters)/2 + 1
 	if len(alive) < need {
-		return refuse(refusedQuorum, "without %s the cluster would have %d voters, needs %d of them and only %d answer (%s): %s",
+		return refuse(api.RefusedQuorum, "without %s the cluster would have %d voters, needs %d of them and only %d answer (%s): %s",
 			id, len(voters), need, len(alive), names(alive), help)
 	}
 	if behind := mg.awaitStored(ctx, alive, need); behind != nil && ctx.Err() == nil {
-		return refuse(refusedQuorum, "without %s the quorum needs %s to catch up first: keyval doctor shows the progress", id, names(behind))
+		return refuse(api.RefusedQuorum, "without %s the quorum needs %s to catch up first: keyval doctor shows the progress", id, names(behind))
 	}
 	return nil
 }
@@ -190,7 +191,7 @@ func (mg *Manager) checkDemotion(ctx context.Context, id string) (raft.Server, e
 	case s.Suffrage != raft.Voter:
 		return s, nil
 	case len(others) == 0:
-		return s, refuse(refusedLastVoter, "%s is the only voter: without its vote nothing could be written", id)
+		return s, refuse(api.RefusedLastVoter, "%s is the only voter: without its vote nothing could be written", id)
 	}
 	if err := mg.checkQuorum(ctx, id, others, "restart or remove the dead voters first"); err != nil {
 		return s, err
@@ -259,7 +260,7 @@ func (mg *Manager) admitted(id string) (*admission, error) {
 // checkKeepsUp returns a refusal if the member is silent or too slow to catch up.
 func (mg *Manager) checkKeepsUp(ctx context.Context, a admission) error {
 	if !mg.alive(ctx, a.id) {
-		return refuse(refusedUnreachable, "%s does not answer: start it before promoting it", a.id)
+		return refuse(api.RefusedUnreachable, "%s does not answer: start it before promoting it", a.id)
 	}
 	within, cancel := context.WithTimeout(ctx, mg.cfg.ChangeTimeout)
 	defer cancel()
@@ -268,7 +269,7 @@ func (mg *Manager) checkKeepsUp(ctx context.Context, a admission) error {
 	case ctx.Err() != nil:
 		return errEndedEarly
 	case silent || err != nil:
-		return refuse(refusedBehind, "%s is lagging behind the leader: try again once it has caught up", a.id)
+		return refuse(api.RefusedBehind, "%s is lagging behind the leader: try again once it has caught up", a.id)
 	}
 	return nil
 }
@@ -307,7 +308,7 @@ func (mg *Manager) BindKey(ctx context.Context, id string, incarnation uint64, k
 	defer mg.unlock()
 	m := mg.record(id)
 	if m == nil || m.GetIncarnation() != incarnation {
-		return refuse(refusedNotMember, "incarnation %x of node %s is not a member", incarnation, id)
+		return refuse(api.RefusedNotMember, "incarnation %x of node %s is not a member", incarnation, id)
 	}
 	if proto.Equal(m.GetKey(), key) {
 		return nil

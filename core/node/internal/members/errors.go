@@ -9,26 +9,11 @@ import (
 
 // A Refusal explains why a change was rejected. Nothing was changed.
 type Refusal struct {
-	Code   string
+	Code   string // such as [api.RefusedQuorum]
 	Detail string
 }
 
 func (e *Refusal) Error() string { return e.Detail }
-
-// These are values of node.RefusalCode, which describes them. Clients see them, so they never change.
-const (
-	refusedInvalid      = "invalid_join"
-	refusedIDClash      = "id_clash"
-	refusedAddressClash = "address_clash"
-	refusedOtherCluster = "other_cluster"
-	refusedUnreachable  = "unreachable"
-	refusedRemoved      = "removed"
-	refusedTooOld       = "too_old"
-	refusedNotMember    = "not_a_member"
-	refusedQuorum       = "would_lose_quorum"
-	refusedLastVoter    = "last_voter"
-	refusedBehind       = "behind"
-)
 
 func refuse(code, format string, a ...any) error { return &Refusal{code, fmt.Sprintf(format, a...)} }
 

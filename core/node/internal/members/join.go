@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/internal/outcome"
@@ -79,25 +80,25 @@ func (mg *Manager) Join(ctx context.Context, r Request) (caughtUp bool, err erro
 func (mg *Manager) checkJoin(r Request) error {
 	switch {
 	case r.ID == "" || r.RaftAddr == "":
-		return refuse(refusedInvalid, "a join requires the node's id and Raft address")
+		return refuse(api.RefusedInvalid, "a join requires the node's id and Raft address")
 	case len(r.ID) > MaxName || len(r.RaftAddr) > MaxName || len(r.HTTPAddr) > MaxName:
-		return refuse(refusedInvalid, "id and addresses must be at most %d bytes", MaxName)
+		return refuse(api.RefusedInvalid, "id and addresses must be at most %d bytes", MaxName)
 	case len(r.PeerURLs) > MaxURLs || len(r.ClientURLs) > MaxURLs:
-		return refuse(refusedInvalid, "a list of URLs must be at most %d bytes", MaxURLs)
+		return refuse(api.RefusedInvalid, "a list of URLs must be at most %d bytes", MaxURLs)
 	case mg.raft.State().Removed(r.Incarnation): // also from the cluster that this one was recovered from
-		return refuse(refusedRemoved, "node %s was removed from the cluster: to join again, run keyval rejoin DIR on it", r.ID)
+		return refuse(api.RefusedRemoved, "node %s was removed from the cluster: to join again, run keyval rejoin DIR on it", r.ID)
 	case r.ClusterID != "" && r.ClusterID != mg.cfg.ClusterID:
-		return refuse(refusedOtherCluster, "node %s belongs to cluster %s and this is cluster %s: to join here, stop it and run keyval rejoin -join ADDR DIR", r.ID, r.ClusterID, mg.cfg.ClusterID)
+		return refuse(api.RefusedOtherCluster, "node %s belongs to cluster %s and this is cluster %s: to join here, stop it and run keyval rejoin -join ADDR DIR", r.ID, r.ClusterID, mg.cfg.ClusterID)
 	case r.CommandVersion < mg.raft.Version():
-		return refuse(refusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", mg.raft.Version(), r.ID, r.CommandVersion)
+		return refuse(api.RefusedTooOld, "the cluster uses command version %d but node %s supports only up to %d: upgrade it", mg.raft.Version(), r.ID, r.CommandVersion)
 	}
 	if own := mg.cfg.Self().Transport; incompatible(own, r.Transport) {
-		return refuse(refusedInvalid, "%s", describeTransports(r.ID, r.Transport, own))
+		return refuse(api.RefusedInvalid, "%s", describeTransports(r.ID, r.Transport, own))
 	}
 	mine, known := loopback(mg.cfg.RaftAddr)
 	theirs, knownToo := loopback(r.RaftAddr)
 	if known && knownToo && mine != theirs {
-		return refuse(refusedInvalid, "Raft addresses %s (this leader) and %s (node %s) cannot reach each other: one is loopback; set -raddr or -raddr-adv", mg.cfg.RaftAddr, r.RaftAddr, r.ID)
+		return refuse(api.RefusedInvalid, "Raft addresses %s (this leader) and %s (node %s) cannot reach each other: one is loopback; set -raddr or -raddr-adv", mg.cfg.RaftAddr, r.RaftAddr, r.ID)
 	}
 	return nil
 }
@@ -139,15 +140,15 @@ func (mg *Manager) admit(ctx context.Context, r Request) (*attempt, error) {
 	case err != nil:
 		return nil, err
 	case !gone:
-		return nil, refuse(refusedIDClash, "id %s belongs to a live member at %s: choose another -id", r.ID, server.Address)
+		return nil, refuse(api.RefusedIDClash, "id %s belongs to a live member at %s: choose another -id", r.ID, server.Address)
 	case r.Incarnation == 0:
-		return nil, refuse(refusedIDClash, "id %s belongs to a member at %s: remove it first (keyval members remove %s)", r.ID, server.Address, r.ID)
+		return nil, refuse(api.RefusedIDClash, "id %s belongs to a member at %s: remove it first (keyval members remove %s)", r.ID, server.Address, r.ID)
 	}
 	// A different data directory under a member's id is not that member: it may have lost votes and
 	// entries that the member promised to keep.
 	record := mg.newRecord(r, recorded)
 	if id := EtcdIDOf(r.ID, recorded); record.GetEtcdId() != 0 && record.GetEtcdId() != id && !recorded.GetJoining() {
-		return nil, refuse(refusedIDClash, "this node was added as a new member, but member %x is already named %s: remove that one first, or choose another name", id, r.ID)
+		return nil, refuse(api.RefusedIDClash, "this node was added as a new member, but member %x is already named %s: remove that one first, or choose another name", id, r.ID)
 	}
 	if err := mg.saveRole(ctx, recorded, record); err != nil {
 		return nil, err
@@ -188,7 +189,7 @@ func (mg *Manager) findServer(ctx context.Context, r Request) (*raft.Server, err
 			clash = r.HTTPAddr
 		}
 		if clash != "" {
-			return nil, refuse(refusedAddressClash, "address %s belongs to member %s: choose another, or remove that member first (keyval members remove %s)", clash, s.ID, s.ID)
+			return nil, refuse(api.RefusedAddressClash, "address %s belongs to member %s: choose another, or remove that member first (keyval members remove %s)", clash, s.ID, s.ID)
 		}
 	}
 	return found, nil
@@ -225,7 +226,7 @@ func (mg *Manager) update(ctx context.Context, r Request, server raft.Server, re
 			return nil, errEndedEarly
 		}
 		if !gone {
-			return nil, refuse(refusedIDClash, "member %s is alive at %s and cannot also be at %s", r.ID, at, addr)
+			return nil, refuse(api.RefusedIDClash, "member %s is alive at %s and cannot also be at %s", r.ID, at, addr)
 		}
 	}
 	moved := server.Address != addr

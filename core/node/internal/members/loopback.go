@@ -5,6 +5,8 @@ import (
 	"net"
 	"slices"
 	"strings"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // checkForwarding refuses a new node that could not forward requests to this leader, because the leader's
@@ -28,7 +30,7 @@ func (mg *Manager) checkForwarding(ctx context.Context, r Request) error {
 	if is, _ := loopback(r.HTTPAddr); is && host == own || !isRemote(ctx, host) { // behind NAT, no interface has that address
 		return nil
 	}
-	return refuse(refusedInvalid, "node %s at %s cannot reach this leader's HTTP address %s, which is loopback: restart %s with a -haddr or -haddr-adv that other machines can reach",
+	return refuse(api.RefusedInvalid, "node %s at %s cannot reach this leader's HTTP address %s, which is loopback: restart %s with a -haddr or -haddr-adv that other machines can reach",
 		r.ID, r.RaftAddr, mg.cfg.HTTPAddr, mg.cfg.ID)
 }
 

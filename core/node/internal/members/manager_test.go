@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 )
@@ -80,7 +81,7 @@ func (ch change) failStep(t *testing.T, c *fakeCluster, step int, f fault) (reac
 		if f.deposes {
 			c.elect()
 		}
-		if err := ch.request(c); err != nil && !isRefusal(err, refusedNotMember) { // a removal may be complete
+		if err := ch.request(c); err != nil && !isRefusal(err, api.RefusedNotMember) { // a removal may be complete
 			t.Errorf("the retry: %v", err)
 		}
 		c.mg.Reconcile(t.Context())
@@ -133,14 +134,14 @@ func TestAnnouncementsAreBounded(t *testing.T) {
 		for i := range maxAnnouncements {
 			c.must(announceLearner(0, fmt.Sprint("n", i)))
 		}
-		if err := announceLearner(0, "more")(c); !isRefusal(err, refusedInvalid) {
-			t.Errorf("got %v, want a refusal with the code %s", err, refusedInvalid)
+		if err := announceLearner(0, "more")(c); !isRefusal(err, api.RefusedInvalid) {
+			t.Errorf("got %v, want a refusal with the code %s", err, api.RefusedInvalid)
 		}
 	})
 }
 
 func TestErrorOfPartialChange(t *testing.T) {
-	refusal := &Refusal{Code: refusedUnreachable, Detail: "no answer"}
+	refusal := &Refusal{Code: api.RefusedUnreachable, Detail: "no answer"}
 	for _, tt := range []struct {
 		err     error
 		unknown bool

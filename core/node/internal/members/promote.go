@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/internal/outcome"
 	"github.com/forkbikash/keyval/core/tick"
@@ -196,7 +197,7 @@ func (mg *Manager) evict(ctx context.Context, a admission) error {
 		return unknownOnceBegun(err)
 	}
 	if theirs != "" && own != "" && theirs != own {
-		return refuse(refusedUnreachable, "%s; it does not answer at its Raft address %s (-raddr, -raddr-adv)", describeTransports(string(a.id), theirs, own), a.addr)
+		return refuse(api.RefusedUnreachable, "%s; it does not answer at its Raft address %s (-raddr, -raddr-adv)", describeTransports(string(a.id), theirs, own), a.addr)
 	}
-	return refuse(refusedUnreachable, "node %s does not answer at its Raft address %s: is it running there, and is the address right (-raddr, -raddr-adv)?", a.id, a.addr)
+	return refuse(api.RefusedUnreachable, "node %s does not answer at its Raft address %s: is it running there, and is the address right (-raddr, -raddr-adv)?", a.id, a.addr)
 }

@@ -77,7 +77,7 @@ func sendReport(ctx context.Context, c Cluster, report api.Archive) error {
 	err := c.ReportArchive(ctx, report)
 	refused, ok := errors.AsType[*client.Error](err)
 	switch {
-	case !ok || refused.Code != "unknown_field" || report.Earlier.ClusterID == "":
+	case !ok || refused.Code != api.CodeUnknownField || report.Earlier.ClusterID == "":
 		return err
 	case report.Earlier.Timeline != "":
 		report.Earlier.Timeline = ""

@@ -20,16 +20,6 @@ func Live(w http.ResponseWriter) {
 	_, _ = io.WriteString(w, "ok\n") // the client may be gone
 }
 
-// Codes of the errors that are sent before a request reaches the API. docs/reference/errors.md is
-// generated from the comments.
-const (
-	CodeHTTPSRequired       = "https_required"       // 400: the node serves only HTTPS
-	CodeCertificateRefused  = "certificate_refused"  // 401: a node's certificate is revoked, or does not allow this join
-	CodeCertificateRequired = "certificate_required" // 403: the node requires a client certificate
-	CodeUnknownHost         = "unknown_host"         // 403: a browser used a host name that is not in -allowed-hosts
-	CodeStarting            = "starting"             // 503: the node is starting, or waiting to join; try another node
-)
-
 // NewProblem returns an error response in the form of the API.
 func NewProblem(status int, code, detail string) *api.Problem {
 	return &api.Problem{Type: "about:blank", Title: http.StatusText(status), Status: status, Code: code, Detail: detail}

@@ -235,7 +235,7 @@ func (r *accessReport) refused(what, name string, err error) bool {
 	switch {
 	case errors.Is(err, access.ErrName):
 		r.refusal = access.ErrName.Error()
-	case errors.As(err, &problem) && problem.Code == "invalid_name":
+	case errors.As(err, &problem) && problem.Code == api.CodeInvalidName:
 		r.refusal = strings.TrimSuffix(problem.Detail, "; nothing was changed")
 	default:
 		return false

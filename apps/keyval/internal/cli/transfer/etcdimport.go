@@ -138,7 +138,7 @@ func (i *etcdImport) obstacle(ctx context.Context) (string, error) {
 	}
 	if h.Revision > 0 { // otherwise there is no need to ask a release that may keep no history
 		for page, err := range i.History(ctx, client.Prefix(""), client.Linearizable(), client.PageSize(1)) {
-			if err != nil && !replace.HasCode(err, "not_found") {
+			if err != nil && !replace.HasCode(err, api.CodeNotFound) {
 				return "", err
 			}
 			if err != nil || len(page.Changes) > 0 {

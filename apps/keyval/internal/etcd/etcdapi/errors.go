@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/credentials"
@@ -108,13 +109,13 @@ func asStatus(err error) error {
 // refusedStatus converts a refused membership change.
 func refusedStatus(r *node.Refusal) error {
 	switch r.Code {
-	case node.RefusedNotMember:
+	case api.RefusedNotMember:
 		return rpctypes.ErrGRPCMemberNotFound
-	case node.RefusedAddressClash:
+	case api.RefusedAddressClash:
 		return rpctypes.ErrGRPCPeerURLExist
-	case node.RefusedLastVoter:
+	case api.RefusedLastVoter:
 		return rpctypes.ErrGRPCMemberNotEnoughStarted
-	case node.RefusedQuorum:
+	case api.RefusedQuorum:
 		return rpctypes.ErrGRPCUnhealthy
 	}
 	return status.Error(codes.FailedPrecondition, r.Detail)

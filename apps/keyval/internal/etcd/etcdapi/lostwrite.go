@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 )
 
@@ -38,21 +39,21 @@ func (s *Server) writes(request any) bool {
 func whyLost(err error) (reason string, refused bool) {
 	switch code := status.Code(err); {
 	case sameStatus(err, rpctypes.ErrGRPCNoLeader):
-		return "no_leader", true
+		return api.CodeNoLeader, true
 	case sameStatus(err, rpctypes.ErrGRPCNoSpace):
-		return "quota_exceeded", true
+		return api.CodeQuotaExceeded, true
 	case sameStatus(err, rpctypes.ErrGRPCRequestTooManyRequests):
-		return "busy", true
+		return api.CodeBusy, true
 	case sameStatus(err, rpctypes.ErrGRPCStopped):
-		return "shutting_down", true
+		return api.CodeShuttingDown, true
 	case code == codes.ResourceExhausted && strings.HasPrefix(status.Convert(err).Message(), prefixFull):
-		return "prefix_quota_exceeded", true
+		return api.CodePrefixQuotaExceeded, true
 	case code == codes.ResourceExhausted:
-		return "too_many_requests", true
+		return api.CodeTooManyRequests, true
 	case code == codes.Unavailable, code == codes.DeadlineExceeded, code == codes.Canceled:
-		return "outcome_unknown", false
+		return api.CodeOutcomeUnknown, false
 	case code == codes.Unknown, code == codes.Internal:
-		return "internal", false
+		return api.CodeInternal, false
 	}
 	return "", false
 }

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
 )
@@ -209,7 +210,7 @@ func (s *Server) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) 
 	}
 	err = s.node.SetVoting(ctx, m.ID, true)
 	var refused *node.Refusal
-	if errors.As(err, &refused) && (refused.Code == node.RefusedBehind || refused.Code == node.RefusedUnreachable) {
+	if errors.As(err, &refused) && (refused.Code == api.RefusedBehind || refused.Code == api.RefusedUnreachable) {
 		return nil, rpctypes.ErrGRPCLearnerNotReady
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -60,7 +61,7 @@ func (m *Metrics) Commit(c node.Commit) {
 // LostWrite records a write that the cluster could not serve, by its problem code. As in etcd, one
 // that a quota or a rate limit refuses is no failed proposal.
 func (m *Metrics) LostWrite(code string) {
-	if m != nil && code != "quota_exceeded" && code != "prefix_quota_exceeded" && code != "too_many_requests" {
+	if m != nil && code != api.CodeQuotaExceeded && code != api.CodePrefixQuotaExceeded && code != api.CodeTooManyRequests {
 		m.failedProposals.Inc()
 	}
 }

@@ -248,20 +248,20 @@ func markLateElections(once []api.TimelineEvent) {
 
 // reasons explains the problem codes of lost writes.
 var reasons = map[string]string{
-	"no_leader":              "there was no leader",
-	"not_leader":             "the leader had changed",
-	"leader_unreachable":     "it could not reach the leader",
-	"leader_address_unknown": "it did not know the leader's address yet",
-	"bad_gateway":            "the server at the leader's address is not keyval",
-	"busy":                   "the leader was overloaded",
-	"too_many_requests":      "clients exceeded the rate limit",
-	"quota_exceeded":         "the quota was exceeded",
-	"prefix_quota_exceeded":  "a prefix was full",
-	"shutting_down":          "a node was stopping",
-	"not_caught_up":          "it had not caught up since its start",
-	"too_stale":              "it was far behind the leader, or had none",
-	"outcome_unknown":        "the leader failed or took too long, so the outcome is unknown",
-	"internal":               "an internal error; its log has the details",
+	api.CodeNoLeader:             "there was no leader",
+	api.CodeNotLeader:            "the leader had changed",
+	api.CodeLeaderUnreachable:    "it could not reach the leader",
+	api.CodeLeaderAddressUnknown: "it did not know the leader's address yet",
+	api.CodeBadGateway:           "the server at the leader's address is not keyval",
+	api.CodeBusy:                 "the leader was overloaded",
+	api.CodeTooManyRequests:      "clients exceeded the rate limit",
+	api.CodeQuotaExceeded:        "the quota was exceeded",
+	api.CodePrefixQuotaExceeded:  "a prefix was full",
+	api.CodeShuttingDown:         "a node was stopping",
+	api.CodeNotCaughtUp:          "it had not caught up since its start",
+	api.CodeTooStale:             "it was far behind the leader, or had none",
+	api.CodeOutcomeUnknown:       "the leader failed or took too long, so the outcome is unknown",
+	api.CodeInternal:             "an internal error; its log has the details",
 }
 
 // describe sets the message of an event whose text follows from its other fields.

@@ -362,7 +362,8 @@ var absenceTexts = map[string]string{
 
 // countsInOutage reports whether e is a series of lost writes that an outage may have caused.
 func countsInOutage(e api.TimelineEvent) bool {
-	return (e.Kind == api.KindWritesRefused || e.Kind == api.KindWritesFailed) && e.Reason != "too_many_requests" && !strings.HasSuffix(e.Reason, "quota_exceeded")
+	overLimit := e.Reason == api.CodeTooManyRequests || e.Reason == api.CodeQuotaExceeded || e.Reason == api.CodePrefixQuotaExceeded
+	return (e.Kind == api.KindWritesRefused || e.Kind == api.KindWritesFailed) && !overLimit
 }
 
 // countLostWrites adds each series of lost writes to the last outage that it began in or near.

@@ -102,12 +102,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")
 	if r.Method != http.MethodPost {
 		w.Header().Set("Allow", http.MethodPost)
-		writeProblem(w, refuse(http.StatusMethodNotAllowed, "method_not_allowed", "this path accepts only POST, from nodes that need a certificate"))
+		writeProblem(w, refuse(http.StatusMethodNotAllowed, api.CodeMethodNotAllowed, "this path accepts only POST, from nodes that need a certificate"))
 		return
 	}
 	var body json.RawMessage
 	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody)).Decode(&body); err != nil {
-		writeProblem(w, refuse(http.StatusBadRequest, "malformed_json", "the body is not JSON, or too large"))
+		writeProblem(w, refuse(http.StatusBadRequest, api.CodeMalformedJSON, "the body is not JSON, or too large"))
 		return
 	}
 	answer, err := s.answer(r, body)
@@ -138,13 +138,13 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 	}
 	caller, expired, isNode := s.Caller(r)
 	if isNode && s.WasRemoved(caller.Incarnation) {
-		return nil, refuse(http.StatusGone, "removed", "this node was removed from the cluster: to join again, run keyval rejoin DIR on it")
+		return nil, refuse(http.StatusGone, api.RefusedRemoved, "this node was removed from the cluster: to join again, run keyval rejoin DIR on it")
 	}
 	if r.URL.Path == CertificatePath {
 		return s.issue(r, body, authority)
 	}
 	if _, voter := s.IsMember(caller); !voter || !isNode || expired {
-		return nil, refuse(http.StatusForbidden, "forbidden", "only voters may have the cluster's CA key")
+		return nil, refuse(http.StatusForbidden, api.CodeForbidden, "only voters may have the cluster's CA key")
 	}
 	switch r.URL.Path {
 	case KeyPath:
@@ -159,14 +159,14 @@ func (s *Server) answer(r *http.Request, body []byte) (any, error) {
 		}
 		return struct{}{}, nil
 	}
-	return nil, refuse(http.StatusNotFound, "not_found", "there is nothing at this path")
+	return nil, refuse(http.StatusNotFound, api.CodeNotFound, "there is nothing at this path")
 }
 
 // issue answers a request for a certificate. The authority is nil at a node that cannot sign.
 func (s *Server) issue(r *http.Request, body []byte, authority *Authority) (any, error) {
 	var asked Request
 	if err := api.UnmarshalRequest(body, &asked); err != nil {
-		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body is not a node's request for a certificate")
+		return nil, refuse(http.StatusBadRequest, api.CodeMalformedJSON, "the body is not a node's request for a certificate")
 	}
 	request, node, err := asked.parse()
 	if err == nil {
@@ -199,7 +199,7 @@ var (
 
 	// During a rotation both authorities are trusted. A certificate of one must not be traded for a
 	// certificate or the key of the other, or it would outlive the rotation.
-	errOtherAuthority = refuse(http.StatusForbidden, "forbidden",
+	errOtherAuthority = refuse(http.StatusForbidden, api.CodeForbidden,
 		"the certificate is not from the authority that this node signs with: if keyval cert rotate was interrupted, run it again")
 )
 
@@ -207,7 +207,7 @@ var (
 // certificate, also one that has expired, and for the same key only. All others need a join token.
 func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, node nodecert.Node, authority *Authority) (Origin, error) {
 	if s.WasRemoved(node.Incarnation) {
-		return Origin{}, refuse(http.StatusGone, "removed", "node "+node.ID+" was removed from the cluster: to join again, run keyval rejoin DIR on it")
+		return Origin{}, refuse(http.StatusGone, api.RefusedRemoved, "node "+node.ID+" was removed from the cluster: to join again, run keyval rejoin DIR on it")
 	}
 	if member, _ := s.IsMember(node); !member {
 		return s.checkToken(r)
@@ -220,7 +220,7 @@ func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, no
 	switch {
 	case !isNode || caller.ID != node.ID || caller.Incarnation != node.Incarnation,
 		leaf != nil && !bytes.Equal(leaf.RawSubjectPublicKeyInfo, request.RawSubjectPublicKeyInfo):
-		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized",
+		return Origin{}, refuse(http.StatusUnauthorized, api.CodeUnauthorized,
 			"node "+node.ID+" is a member, and renews its certificate only with the certificate and the key that it has: if they are lost, stop it and run keyval rejoin DIR")
 	case signedByOther(leaf, authority):
 		return Origin{}, errOtherAuthority
@@ -233,15 +233,15 @@ func (s *Server) authorize(r *http.Request, request *x509.CertificateRequest, no
 func (s *Server) checkToken(r *http.Request) (Origin, error) {
 	token, sent := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	if !sent {
-		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "a node that joins this cluster needs a token from keyval token join: pass it with -join-token-file")
+		return Origin{}, refuse(http.StatusUnauthorized, api.CodeUnauthorized, "a node that joins this cluster needs a token from keyval token join: pass it with -join-token-file")
 	}
 	switch err := s.JoinToken(token); {
 	case errors.Is(err, ErrNotLeading):
-		return Origin{}, refuse(http.StatusServiceUnavailable, "no_leader", err.Error())
+		return Origin{}, refuse(http.StatusServiceUnavailable, api.CodeNoLeader, err.Error())
 	case errors.Is(err, credentials.ErrExpired):
 		return Origin{}, refuse(http.StatusUnauthorized, codeTokenEnded, "the join token has expired: create another with keyval token join")
 	case err != nil:
-		return Origin{}, refuse(http.StatusUnauthorized, "unauthorized", "the token is not a join token for this cluster, or was revoked: create another with keyval token join")
+		return Origin{}, refuse(http.StatusUnauthorized, api.CodeUnauthorized, "the token is not a join token for this cluster, or was revoked: create another with keyval token join")
 	}
 	id, _, _ := credentials.ParseToken(token)
 	return Origin{Token: id}, nil
@@ -263,7 +263,7 @@ func signedByOther(leaf *x509.Certificate, a *Authority) bool {
 func (s *Server) prepare(body []byte) (any, error) {
 	var k Key
 	if err := api.UnmarshalRequest(body, &k); err != nil || s.Prepare == nil {
-		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no authorities to trust")
+		return nil, refuse(http.StatusBadRequest, api.CodeMalformedJSON, "the body has no authorities to trust")
 	}
 	return s.Prepare(k.Authorities)
 }
@@ -271,7 +271,7 @@ func (s *Server) prepare(body []byte) (any, error) {
 func (s *Server) take(body []byte) (any, error) {
 	var k Key
 	if err := api.UnmarshalRequest(body, &k); err != nil {
-		return nil, refuse(http.StatusBadRequest, "malformed_json", "the body has no key of an authority")
+		return nil, refuse(http.StatusBadRequest, api.CodeMalformedJSON, "the body has no key of an authority")
 	}
 	if k.Certificate == "" && !s.Folder.onlyDistrusts(k.Authorities) {
 		return nil, refuse(http.StatusConflict, codeNotRotated, "the new CA came without a certificate for this node, as older releases send it: upgrade all nodes first")
@@ -302,7 +302,7 @@ func (s *Server) withAuthorities(answer func(all string) any) (any, error) {
 }
 
 func writeProblem(w http.ResponseWriter, err error) {
-	p := &problem{http.StatusInternalServerError, "internal", "cannot read this node's certificates: see its log"}
+	p := &problem{http.StatusInternalServerError, api.CodeInternal, "cannot read this node's certificates: see its log"}
 	_ = errors.As(err, &p)
 	w.Header().Set("Content-Type", api.ProblemType)
 	w.WriteHeader(p.status)

@@ -20,7 +20,6 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/address"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/leaderlink"
-	"github.com/forkbikash/keyval/core/node"
 )
 
 // Client sends requests to other nodes. Set its fields before the first use; after that it is safe
@@ -89,13 +88,13 @@ func (r *Refusal) Reason() string { return r.why }
 // WasRemoved reports whether err means that the cluster has removed this node.
 func WasRemoved(err error) bool {
 	var r *Refusal
-	return errors.As(err, &r) && r.code == string(node.RefusedRemoved)
+	return errors.As(err, &r) && r.code == api.RefusedRemoved
 }
 
 // OtherCluster reports whether err means that the other node's cluster is not the one that was named.
 func OtherCluster(err error) bool {
 	var r *Refusal
-	return errors.As(err, &r) && r.code == string(node.RefusedOtherCluster)
+	return errors.As(err, &r) && r.code == api.RefusedOtherCluster
 }
 
 type startingError struct{ error }
@@ -192,9 +191,9 @@ func problem(addr string, resp *http.Response, body []byte) error {
 		return fmt.Errorf("%s answered %s", addr, resp.Status)
 	case !isProblem:
 		return &NotKeyvalError{addr, "it answered " + resp.Status}
-	case resp.StatusCode >= 500 && p.Code == "no_leader":
+	case resp.StatusCode >= 500 && p.Code == api.CodeNoLeader:
 		return noLeaderError{fmt.Errorf("%s: %s", addr, p.Detail)}
-	case resp.StatusCode >= 500 && p.Code == "starting":
+	case resp.StatusCode >= 500 && p.Code == api.CodeStarting:
 		// Its reason may quote this node's, which would then grow with each attempt.
 		return startingError{fmt.Errorf("%s is still starting, or waiting for its cluster", addr)}
 	case resp.StatusCode >= 500:

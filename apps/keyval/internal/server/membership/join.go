@@ -67,7 +67,7 @@ const authRequired = "it requires authentication, and this node cannot prove who
 func (c *Client) member(ctx context.Context, addr string) (api.Status, error) {
 	s, err := c.Status(ctx, addr)
 	var r *Refusal
-	if errors.As(err, &r) && r.code == "unauthorized" {
+	if errors.As(err, &r) && r.code == api.CodeUnauthorized {
 		return api.Status{}, &Refusal{at: addr, code: r.code, why: cmp.Or(c.AuthAdvice, authRequired)}
 	}
 	if err != nil {
@@ -109,7 +109,7 @@ func (c *Client) Join(ctx context.Context, addr string, r node.JoinRequest) erro
 	for {
 		err := c.join(ctx, addr, r)
 		var refused *Refusal
-		tooOld := errors.As(err, &refused) && node.RefusalCode(refused.code) == node.RefusedTooOld
+		tooOld := errors.As(err, &refused) && refused.code == api.RefusedTooOld
 		if !tooOld || !r.Held || r.CommandVersion >= command.Version {
 			return err
 		}

@@ -274,22 +274,22 @@ func (k *Keeper) askAt(ctx context.Context, addr string) bool {
 		return true
 	}
 	var refused *Refusal
-	var code node.RefusalCode
+	var code string
 	if errors.As(err, &refused) {
-		code = node.RefusalCode(refused.code)
+		code = refused.code
 	}
 	switch {
-	case code == "certificate_refused":
+	case code == api.CodeCertificateRefused:
 		k.Client.Log.Error("the cluster refuses this node's certificate", "via", addr, "reason", refused.why)
-	case code == node.RefusedInvalid:
+	case code == api.RefusedInvalid:
 		k.Client.Log.Warn("the cluster refuses this node's configuration", "via", addr, "reason", refused.why)
-	case code == node.RefusedIDClash && !k.mayJudge(ctx, addr):
+	case code == api.RefusedIDClash && !k.mayJudge(ctx, addr):
 		k.forked.Store(true)
 		k.Client.Log.Error("ignoring -join, which leads to a cluster in which another process acts as this member: if one of the two is a copy, delete it; otherwise stop the other, and restart this node",
 			"via", addr, "reason", refused.why)
-	case code == node.RefusedIDClash && k.Node.HaltIfCopy(asked):
+	case code == api.RefusedIDClash && k.Node.HaltIfCopy(asked):
 		k.Client.Log.Warn("the cluster refuses this node", "via", addr, "reason", refused.why)
-	case code == node.RefusedIDClash, code == node.RefusedAddressClash:
+	case code == api.RefusedIDClash, code == api.RefusedAddressClash:
 		k.Client.Log.Warn("the cluster keeps this node's old addresses for now", "via", addr, "reason", refused.why)
 	default:
 		k.Client.Log.Debug("asked about this node's membership", "via", addr, "error", err)

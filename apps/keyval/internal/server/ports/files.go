@@ -226,7 +226,7 @@ func requireClientCert(next http.Handler) http.Handler {
 			reply.Status(w, reply.PermissionDenied, "this node requires a client certificate from its client CA: pass yours with --cert and --key to etcdctl")
 		default:
 			w.Header().Set("Connection", "close") // the next connection may have a certificate
-			reply.Problem(w, reply.NewProblem(http.StatusForbidden, reply.CodeCertificateRequired,
+			reply.Problem(w, reply.NewProblem(http.StatusForbidden, api.CodeCertificateRequired,
 				"this node requires a client certificate from its client CA: pass yours with -cert and -key to keyval, or --cert and --key to curl"))
 		}
 	})

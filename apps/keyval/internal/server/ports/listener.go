@@ -304,7 +304,7 @@ func httpsRequired(host string) *api.Problem {
 	if plainHost().MatchString(host) {
 		address = "https://" + host
 	}
-	return reply.NewProblem(http.StatusBadRequest, reply.CodeHTTPSRequired,
+	return reply.NewProblem(http.StatusBadRequest, api.CodeHTTPSRequired,
 		"this node requires HTTPS: log in with keyval login "+address+", or put https:// before its address and trust its authority (-ca, curl --cacert); "+
 			"a joining node needs -join-token-file, or -http-cert and -http-key if the cluster has certificates from elsewhere")
 }

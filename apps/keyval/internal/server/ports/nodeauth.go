@@ -177,13 +177,13 @@ func (c *clusterCA) checkNode(r *http.Request) *api.Problem {
 	}
 	switch {
 	case errors.Is(err, authority.ErrRemoved):
-		return reply.NewProblem(http.StatusGone, "removed", "node "+peer.ID+" was removed from the cluster: to join again, run keyval rejoin DIR on it")
+		return reply.NewProblem(http.StatusGone, api.RefusedRemoved, "node "+peer.ID+" was removed from the cluster: to join again, run keyval rejoin DIR on it")
 	case !c.Required() || expired || standing == authority.Member || r.URL.Path != statusPath && r.URL.Path != joinPath:
 		return nil
 	case err != nil:
-		return reply.NewProblem(http.StatusUnauthorized, reply.CodeCertificateRefused, err.Error())
+		return reply.NewProblem(http.StatusUnauthorized, api.CodeCertificateRefused, err.Error())
 	case r.URL.Path == joinPath && (standing < authority.Invited || !asksFor(r, peer.Node)):
-		return reply.NewProblem(http.StatusUnauthorized, reply.CodeCertificateRefused,
+		return reply.NewProblem(http.StatusUnauthorized, api.CodeCertificateRefused,
 			"the certificate of node "+peer.ID+" does not allow this join: stop the node, and run keyval rejoin -join-token-file FILE DIR")
 	case r.URL.Path == joinPath && c.bindOwnKey(r.Context()) != nil:
 		return noLeader()
@@ -214,7 +214,7 @@ func asksFor(r *http.Request, n nodecert.Node) bool {
 }
 
 func noLeader() *api.Problem {
-	return reply.NewProblem(http.StatusServiceUnavailable, "no_leader",
+	return reply.NewProblem(http.StatusServiceUnavailable, api.CodeNoLeader,
 		"this node cannot reach a leader, and so cannot tell whether the certificate is still valid: try again soon")
 }
 

@@ -19,13 +19,12 @@ import (
 type source struct {
 	g        *generator
 	values   map[string]*ast.ValueSpec // constants and variables, by package.name
-	funcs    map[string]*ast.FuncDecl
-	literals []string // error codes that are passed as literals
+	literals []string                  // error codes that are passed as literals
 }
 
 func (g *generator) readSource() *source {
-	src := &source{g: g, values: map[string]*ast.ValueSpec{}, funcs: map[string]*ast.FuncDecl{}}
-	for _, dir := range []string{"apps/keyval", "core/httpapi", "core/node"} {
+	src := &source{g: g, values: map[string]*ast.ValueSpec{}}
+	for _, dir := range []string{"apps/keyval", "client/api", "core/httpapi", "core/node"} {
 		g.errs = append(g.errs, fs.WalkDir(g.repo, dir, func(name string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 				return err
@@ -50,8 +49,6 @@ func (s *source) add(file *ast.File) {
 			if len(n.Values) == 1 {
 				s.values[pkg+"."+n.Names[0].Name] = n
 			}
-		case *ast.FuncDecl:
-			s.funcs[pkg+"."+n.Name.Name] = n
 		case *ast.CallExpr: // such as NewProblem(http.StatusGone, "removed", detail)
 			if len(n.Args) == 3 && statusOf(n.Args[0]) != 0 && codeSyntax.MatchString(s.text(pkg, n.Args[1])) {
 				s.literals = append(s.literals, s.text(pkg, n.Args[1]))
@@ -116,19 +113,6 @@ func statusOf(e ast.Expr) int {
 	return 0
 }
 
-// refusalStatus interprets the function of that name, which is a switch and a default.
-func (s *source) refusalStatus(name string) int {
-	body := s.funcs["httpapi.refusalStatus"].Body.List
-	result := body[1]
-	for _, clause := range body[0].(*ast.SwitchStmt).Body.List {
-		clause := clause.(*ast.CaseClause)
-		if slices.ContainsFunc(clause.List, func(e ast.Expr) bool { return e.(*ast.SelectorExpr).Sel.Name == name }) {
-			result = clause.Body[0]
-		}
-	}
-	return statusOf(result.(*ast.ReturnStmt).Results[0])
-}
-
 // codeComment matches the comment of an error code: its statuses, and its meaning.
 var codeComment = regexp.MustCompile(`^(\d{3}(?:, \d{3})*): (.+)$`)
 
@@ -161,14 +145,16 @@ func (g *generator) errorCodes(src *source) {
 			rows = append(rows, []string{m[1], code(c.value), retry(m[1]), p.text(m[2])})
 		}
 	}
-	for _, c := range src.constants(`^node\.Refused[A-Z]`) {
-		meaning, ok := strings.CutPrefix(c.comment, c.name+" is ")
-		used, described[c.value] = append(used, c.value), ok
-		refusals = append(refusals, []string{strconv.Itoa(src.refusalStatus(c.name)), code(c.value), p.text(strings.TrimSuffix(meaning, "."))})
+	for _, c := range src.constants(`^api\.Refused[A-Z]`) {
+		used = append(used, c.value)
+		if m := codeComment.FindStringSubmatch(c.comment); m != nil {
+			described[c.value] = true
+			refusals = append(refusals, []string{m[1], code(c.value), p.text(m[2])})
+		}
 	}
 	for _, name := range used {
 		if !described[name] {
-			g.failf("the error code %s has no description: give it a constant with a comment such as // 404: no such key", name)
+			g.failf("the error code %s has no description: give it a constant in client/api/codes.go with a comment such as // 404: no such key", name)
 		}
 	}
 	slices.SortFunc(rows, slices.Compare)
