@@ -1,8 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -15,7 +13,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/leaderlink"
@@ -54,6 +51,12 @@ type failure struct {
 }
 
 func (f *failure) Error() string { return f.detail }
+
+// withDetail returns a copy of f with another detail.
+func (f failure) withDetail(detail string) *failure {
+	f.detail = detail
+	return &f
+}
 
 // HTTPStatus returns the status code, which other APIs map to their own errors.
 func (f *failure) HTTPStatus() int { return f.status }
@@ -132,146 +135,127 @@ func (f *failure) problem() api.Problem {
 	return p
 }
 
-// asFailure converts any error to a failure. It checks for an unknown outcome before the other node
-// errors, because that may wrap a cause that would promise that nothing happened.
+// asFailure converts any error to a failure.
 func asFailure(err error) *failure {
-	var known *failure
-	var notServed *leaderlink.NotServedError
-	var notLeader *node.NotLeaderError
-	var refusal *node.Refusal
-	var tooMany *ratelimit.ExceededError
-	unavailable := func(code, format string, a ...any) *failure {
-		return &failure{status: http.StatusServiceUnavailable, code: code, detail: fmt.Sprintf(format, a...), retry: true}
-	}
-	switch {
-	case errors.As(err, &known):
+	if known, ok := errors.AsType[*failure](err); ok {
 		return known
-	case errors.As(err, &tooMany):
-		return rateLimitFailure(tooMany)
-	case errors.As(err, &notServed):
-		return notServedFailure(notServed)
-	case errors.Is(err, node.ErrUnknownOutcome), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return &failure{
-			status: http.StatusGatewayTimeout, code: api.CodeOutcomeUnknown, outcome: outcomeUnknown,
-			detail: fmt.Sprintf("%v: it may have taken effect, or may yet. Check before you send it again", err),
-		}
-	case errors.As(err, &notLeader):
-		f := unavailable(api.CodeNotLeader, "%v; nothing was changed, send the request there", err)
-		f.leader = wirePeer(notLeader.Leader)
-		return f
-	case errors.Is(err, node.ErrNoLeader):
-		return unavailable(api.CodeNoLeader, "%v; nothing was changed. Try again soon. If this persists, too few members are up or reachable", err)
-	case errors.Is(err, node.ErrNotCaughtUp), errors.Is(err, node.ErrTooStale):
-		return asFailure(readFailure(err))
-	case errors.Is(err, node.ErrBusy):
-		return unavailable(api.CodeBusy, "%v; nothing was changed, try again", err)
-	case errors.Is(err, node.ErrClosed):
-		return unavailable(api.CodeShuttingDown, "%v; nothing was changed, try another node", err)
-	case errors.As(err, &refusal):
-		return &failure{status: refusalStatus(refusal.Code), code: refusal.Code, detail: refusal.Detail}
 	}
-	if f := accessFailure(err); f != nil {
-		return f
-	}
-	return &failure{
-		status: http.StatusInternalServerError, code: api.CodeInternal,
-		detail: err.Error(), outcome: outcomeUnknown,
-	}
-}
-
-// notServedFailure converts the error of a request that could not be forwarded to the leader.
-func notServedFailure(err *leaderlink.NotServedError) *failure {
-	f := &failure{status: http.StatusServiceUnavailable, detail: err.Error(), leader: wirePeer(err.Leader), retry: true}
-	switch err.Reason {
-	case leaderlink.Unreachable:
-		f.code = api.CodeLeaderUnreachable
-	case leaderlink.NoAddress:
-		f.code = api.CodeLeaderAddressUnknown
-	case leaderlink.OtherCluster:
-		f.code = api.CodeNotLeader
-	case leaderlink.NotKeyval:
-		f.status, f.code, f.retry = http.StatusBadGateway, api.CodeBadGateway, false
-	case leaderlink.TooLong:
-		f.status, f.code, f.retry = http.StatusBadRequest, api.CodeUnsupportedHeader, false
-	}
-	return f
-}
-
-// refusalStatus returns the status for a join or removal that the leader refused. Most are
-// conflicts with the current state of the cluster.
-func refusalStatus(c string) int {
-	switch c {
-	case api.RefusedInvalid:
-		return http.StatusBadRequest
-	case api.RefusedNotMember:
-		return http.StatusNotFound
-	case api.RefusedRemoved:
-		return http.StatusGone
-	case api.RefusedUnreachable:
-		return http.StatusUnprocessableEntity
-	}
-	return http.StatusConflict
+	return newFailure(err, service.ProblemOf(err))
 }
 
 // refusedCommand converts the error of a command that the state machine refused.
-func refusedCommand(err error) *failure {
-	if f := cmp.Or(accessFailure(err), pastFailure(err)); f != nil {
-		return f
+func refusedCommand(err error) *failure { return newFailure(err, service.ProblemOfResult(err)) }
+
+// newFailure adds this API's advice and fields to the problem of an error.
+func newFailure(err error, p service.Problem) *failure {
+	f := &failure{status: p.Status, code: p.Code, retry: p.Status == http.StatusServiceUnavailable}
+	if !p.Unchanged {
+		f.outcome = outcomeUnknown
 	}
-	var compacted *fsm.CompactedError
-	switch {
-	case errors.Is(err, fsm.ErrEmptyKey):
-		return badRequest(api.CodeEmptyKey, "%v", err)
-	case errors.Is(err, fsm.ErrTooLarge):
-		return tooLarge(api.CodeValueTooLarge, "%v", err)
-	case errors.Is(err, fsm.ErrTooMany):
-		return tooLarge(api.CodeTooManyOperations, "%v", err)
-	case errors.Is(err, fsm.ErrAnswerTooLarge):
-		return tooLarge(api.CodeAnswerTooLarge, "%v; nothing was changed", err)
-	case errors.Is(err, fsm.ErrFull):
-		return &failure{status: http.StatusInsufficientStorage, code: api.CodeQuotaExceeded, detail: err.Error() + " (the setting quota_bytes, which PATCH /settings changes); nothing was changed"}
-	case errors.As(err, new(*fsm.PrefixFullError)):
-		return &failure{status: http.StatusInsufficientStorage, code: api.CodePrefixQuotaExceeded, detail: err.Error() + "; nothing was changed"}
-	case errors.Is(err, fsm.ErrQuota):
-		return badRequest(api.CodeInvalidQuota, "%v; nothing was changed", err)
-	case errors.Is(err, fsm.ErrNoQuota):
-		return &failure{status: http.StatusNotFound, code: api.CodeQuotaNotFound, detail: err.Error() + "; list the quotas to see their prefixes"}
-	case errors.Is(err, fsm.ErrNoArchive):
-		return &failure{status: http.StatusNotFound, code: api.CodeArchiveNotFound, detail: err.Error() + "; keyval doctor lists the archives"}
-	case errors.Is(err, fsm.ErrTooManyArchives):
-		return badRequest(api.CodeInvalidArchive, "%v; remove a retired one with keyval archive forget", err)
-	case errors.Is(err, fsm.ErrSetting):
-		return badRequest(api.CodeInvalidSetting, "%v; nothing was changed", err)
-	case errors.Is(err, fsm.ErrReused):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeIdempotencyKeyReused, detail: err.Error() + "; nothing was changed: choose a new key for each write"}
-	case errors.Is(err, fsm.ErrForgotten):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeIdempotencyKeyExpired, detail: err.Error() + ": too many other writes have completed since, or a backup was restored. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response"}
-	case errors.Is(err, fsm.ErrAnswerGone):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeAnswerGone, detail: err.Error() + ": this time nothing was changed"}
-	case errors.Is(err, fsm.ErrNoSession):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeSessionNotFound, detail: err.Error() + ": it was closed, was evicted or had too many unacknowledged responses. This request changed nothing; the outcome of an earlier one with the same number is unknown"}
-	case errors.Is(err, fsm.ErrAcknowledged):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeRequestAcknowledged, detail: err.Error() + "; nothing was changed: give each write its own number"}
-	case errors.Is(err, fsm.ErrUnacknowledged):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeSessionFull, detail: err.Error() + "; nothing was changed: acknowledge the responses that you have received"}
-	case errors.Is(err, fsm.ErrStaged):
-		return &failure{status: http.StatusConflict, code: api.CodeRestorationLost, detail: err.Error() + "; nothing was changed: start again from the first part"}
-	case errors.Is(err, fsm.ErrBackup):
-		return &failure{status: http.StatusUnprocessableEntity, code: api.CodeUnusableBackup, detail: err.Error() + "; nothing was changed"}
-	case errors.As(err, &compacted):
-		return &failure{status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest, detail: err.Error() + "; nothing was changed"}
-	case errors.Is(err, fsm.ErrFutureRevision):
-		return badRequest(api.CodeFutureRevision, "%v; nothing was changed", err)
-	case errors.Is(err, fsm.ErrNoKey):
-		return &failure{status: http.StatusNotFound, code: api.CodeKeyNotFound, detail: err.Error() + ", so there is nothing to keep; nothing was changed"}
-	case errors.Is(err, fsm.ErrNoLease):
-		return &failure{status: http.StatusNotFound, code: api.CodeLeaseNotFound, detail: err.Error() + ": it expired, was revoked or was never granted; nothing was changed"}
+	more, ok := advice[p.Code]
+	if !ok {
+		more = "; nothing was changed"
 	}
-	return &failure{status: http.StatusUnprocessableEntity, code: api.CodeCommandRefused, detail: err.Error()}
+	f.detail = err.Error() + more
+	f.describe(err)
+	return f
+}
+
+const adviceOnRead = ": try again soon, or ask another node"
+
+// advice follows the text of an error with that code. The default is that nothing was changed.
+var advice = map[string]string{
+	api.CodeOutcomeUnknown:     ": it may have taken effect, or may yet. Check before you send it again",
+	api.CodeNotCaughtUp:        adviceOnRead,
+	api.CodeTooStale:           adviceOnRead,
+	api.CodeRevisionNotReached: adviceOnRead,
+	api.CodeNotLeader:          "; nothing was changed, send the request there",
+	api.CodeNoLeader:           "; nothing was changed. Try again soon. If this persists, too few members are up or reachable",
+	api.CodeBusy:               "; nothing was changed, try again",
+	api.CodeShuttingDown:       "; nothing was changed, try another node",
+	api.CodeUnauthorized:       howToLogIn,
+
+	api.CodeKeyNotFound:   ", so there is nothing to keep; nothing was changed",
+	api.CodeLeaseNotFound: ": it expired, was revoked or was never granted; nothing was changed",
+	api.CodeQuotaExceeded: " (the setting quota_bytes, which PATCH /settings changes); nothing was changed",
+	api.CodeQuotaNotFound: "; list the quotas to see their prefixes",
+
+	api.CodeIdempotencyKeyReused:  "; nothing was changed: choose a new key for each write",
+	api.CodeIdempotencyKeyExpired: ": too many other writes have completed since, or a backup was restored. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response",
+	api.CodeAnswerGone:            ": this time nothing was changed",
+	api.CodeSessionNotFound:       ": it was closed, was evicted or had too many unacknowledged responses. This request changed nothing; the outcome of an earlier one with the same number is unknown",
+	api.CodeRequestAcknowledged:   "; nothing was changed: give each write its own number",
+	api.CodeSessionFull:           "; nothing was changed: acknowledge the responses that you have received",
+
+	api.CodeRestorationLost: "; nothing was changed: start again from the first part",
+	api.CodeArchiveNotFound: "; keyval doctor lists the archives",
+	api.CodeInvalidArchive:  "; remove a retired one with keyval archive forget",
+
+	api.CodeBeforeHistory:      ": choose a later time",
+	api.CodeDiscardedByRestore: ": choose a time outside that gap",
+	api.CodeChanged:            "; nothing was changed: review the differences again",
+	api.CodeHistoryIncomplete:  "; nothing was changed: choose a later time, or make the revert partial to leave those keys out",
+
+	// The text of these says enough.
+	api.CodeEmptyKey: "", api.CodeValueTooLarge: "", api.CodeTooManyOperations: "", api.CodeTooManyAttempts: "",
+	api.CodeCommandRefused: "", api.CodeInternal: "",
+}
+
+// describe copies the fields of err. Some errors also replace the advice of their code.
+func (f *failure) describe(err error) {
+	if f.outcome == outcomeUnknown {
+		return // its cause does not tell what happened
+	}
+	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
+		switch e := cause.(type) { //nolint:errorlint // the loop unwraps
+		case *service.Error:
+			if f.code != api.CodeUnauthorized {
+				f.detail = e.Detail
+			}
+		case *node.Refusal:
+			f.detail = e.Detail
+		case *node.NotLeaderError:
+			f.leader = wirePeer(e.Leader)
+		case *node.LeaderlessError:
+			if !e.Behind {
+				f.detail = err.Error() + ": ask another node, or start members until a majority is up; without one, stop this node and save its data with keyval log backup"
+			}
+		case *leaderlink.NotServedError:
+			f.detail, f.leader = e.Error(), wirePeer(e.Leader)
+		case *leaderlink.RestoredError:
+			f.detail, f.newest, f.retry = err.Error()+". Read without min_revision", &e.Newest, false
+		case *ratelimit.ExceededError:
+			setting := "max_requests_per_second"
+			if e.AtOnce {
+				setting = "max_requests_at_once"
+			}
+			f.detail, f.after = fmt.Sprintf("%v (the setting %s); nothing was changed: try again later", e, setting), e.After
+		case *credentials.ThrottledError:
+			f.after = e.After
+		case *access.DeniedError:
+			f.detail = err.Error()
+		case *fsm.CompactedError:
+			f.oldest = e.Oldest
+		case *fsm.BeforeHistoryError:
+			if e.Time.IsZero() {
+				f.detail = "this node has not heard from a leader yet, so it cannot tell where the history begins"
+			} else {
+				f.begin = &api.Moment{Revision: e.Revision, Time: e.Time.UTC()}
+			}
+		case *fsm.RestoredError:
+			if e.Foreign {
+				f.detail = err.Error() + ": choose a later time, or restore a backup of this cluster"
+			}
+		case *fsm.ChangedError:
+			f.keys = e.KeyList
+		case *fsm.IncompleteError:
+			f.keys = e.KeyList
+		}
+	}
 }
 
 // howToLogIn ends the detail of each 401.
-const howToLogIn = "log in with " + loginCommand + ", or send an Authorization header with a Bearer token or Basic credentials"
+const howToLogIn = "; log in with " + loginCommand + ", or send an Authorization header with a Bearer token or Basic credentials"
 
 const loginCommand = "keyval login URL"
 
@@ -296,66 +280,4 @@ func challengesTo(r *http.Request) []string {
 		return challenges[:1]
 	}
 	return challenges
-}
-
-// accessProblems maps access errors to their status and code.
-var accessProblems = []struct {
-	err    error
-	status int
-	code   string
-}{
-	{access.ErrUserGone, http.StatusForbidden, api.CodeForbidden},
-	{fsm.ErrNotOwner, http.StatusForbidden, api.CodeForbidden},
-	{access.ErrName, http.StatusBadRequest, api.CodeInvalidName},
-	{credentials.ErrPassword, http.StatusBadRequest, api.CodeInvalidPassword},
-	{credentials.ErrHash, http.StatusBadRequest, api.CodeInvalidPassword},
-	{access.ErrPermission, http.StatusBadRequest, api.CodeInvalidPermission},
-	{access.ErrNoToken, http.StatusBadRequest, api.CodeMissingField},
-	{access.ErrNoUser, http.StatusNotFound, api.CodeUserNotFound},
-	{access.ErrNoRole, http.StatusNotFound, api.CodeRoleNotFound},
-	{access.ErrNotGranted, http.StatusNotFound, api.CodePermissionNotFound},
-	{access.ErrUserExists, http.StatusConflict, api.CodeUserExists},
-	{access.ErrRoleExists, http.StatusConflict, api.CodeRoleExists},
-	{access.ErrRootRole, http.StatusConflict, api.CodeRootRole},
-	{access.ErrNoRoot, http.StatusConflict, api.CodeNoRoot},
-	{access.ErrTooMany, http.StatusConflict, api.CodeTooMany},
-}
-
-var serviceProblems = map[service.Reason]failure{
-	service.MisplacedCredentials: {status: http.StatusBadRequest, code: api.CodeUnsupportedHeader},
-	service.NoAPI:                {status: http.StatusBadRequest, code: api.CodeNotFound},
-	service.Forbidden:            {status: http.StatusForbidden, code: api.CodeForbidden},
-	service.NotSecured:           {status: http.StatusConflict, code: api.CodeNotSecured},
-	service.NoRoot:               {status: http.StatusConflict, code: api.CodeNoRoot},
-	service.Busy:                 {status: http.StatusServiceUnavailable, code: api.CodeBusy, retry: true},
-}
-
-// accessFailure converts an access control error to a failure. It returns nil for other errors.
-func accessFailure(err error) *failure {
-	var slow *credentials.ThrottledError
-	var refused *service.Error
-	switch {
-	case errors.As(err, &refused) && refused.Reason != service.BadCredentials:
-		f := serviceProblems[refused.Reason]
-		f.detail = refused.Detail
-		return &f
-	case errors.As(err, &slow):
-		return &failure{status: http.StatusTooManyRequests, code: api.CodeTooManyAttempts, detail: err.Error(), after: slow.After}
-	case refused != nil, errors.Is(err, service.ErrUnauthenticated), errors.Is(err, credentials.ErrInvalid), errors.Is(err, credentials.ErrExpired), errors.Is(err, credentials.ErrJoinOnly),
-		errors.Is(err, access.ErrRevoked):
-		return &failure{status: http.StatusUnauthorized, code: api.CodeUnauthorized, detail: err.Error() + "; " + howToLogIn}
-	case errors.As(err, new(*access.DeniedError)):
-		return &failure{status: http.StatusForbidden, code: api.CodeForbidden, detail: err.Error()}
-	case errors.Is(err, command.ErrTooNew):
-		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeUpgradeFirst, retry: true,
-			detail: err.Error() + "; nothing was changed",
-		}
-	}
-	for _, p := range accessProblems {
-		if errors.Is(err, p.err) {
-			return &failure{status: p.status, code: p.code, detail: err.Error() + "; nothing was changed"}
-		}
-	}
-	return nil
 }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -13,18 +12,6 @@ import (
 	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/service"
 )
-
-// rateLimitFailure converts the error for a client that exceeds its limits.
-func rateLimitFailure(err *ratelimit.ExceededError) *failure {
-	setting := "max_requests_per_second"
-	if err.AtOnce {
-		setting = "max_requests_at_once"
-	}
-	return &failure{
-		status: http.StatusTooManyRequests, code: api.CodeTooManyRequests, after: err.After,
-		detail: fmt.Sprintf("%v (the setting %s); nothing was changed: try again later", err, setting),
-	}
-}
 
 // streamQuota counts the operations of a stream as requests.
 type streamQuota struct {

@@ -196,20 +196,16 @@ func (h *Handler) sendCount(w *response, info readInfo, q fsm.Query) error {
 	return h.sendJSON(w, http.StatusOK, typeJSON, api.Keys{Revision: revision, Items: []api.KeyValue{}, Count: &count})
 }
 
-// historyFailure converts the error of a read at a revision that this node does not have.
+// historyFailure gives the advice for a read to the error of a revision that this node does not have.
 func historyFailure(err error) error {
-	if f := pastFailure(err); f != nil {
-		return f
+	if err == nil {
+		return nil
 	}
-	var compacted *fsm.CompactedError
-	switch {
-	case errors.As(err, &compacted):
-		return &failure{
-			status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest,
-			detail: err.Error() + ": read a newer revision or the latest, and restart any listing",
-		}
-	case errors.Is(err, fsm.ErrFutureRevision):
-		return badRequest(api.CodeFutureRevision, "%v of this node: give min_revision, too, to wait for it", err)
+	switch p := service.ProblemOf(err); p.Code {
+	case api.CodeCompacted:
+		return newFailure(err, p).withDetail(err.Error() + ": read a newer revision or the latest, and restart any listing")
+	case api.CodeFutureRevision:
+		return newFailure(err, p).withDetail(err.Error() + " of this node: give min_revision, too, to wait for it")
 	}
 	return err
 }
@@ -428,15 +424,11 @@ func (h *Handler) pageOf(w *response, r *http.Request, l listing, body []byte) (
 
 // listingFailure converts the error for a page that no node can serve any more.
 func listingFailure(l listing, err error) error {
-	var compacted *fsm.CompactedError
-	if l.atLeast == 0 || !errors.As(err, &compacted) {
+	if l.atLeast == 0 || !errors.As(err, new(*fsm.CompactedError)) {
 		return historyFailure(err)
 	}
-	return &failure{
-		status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest,
-		detail: fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB, too many listings are in progress, or the cluster is restored. Restart the listing and read its pages sooner",
-			l.Revision, listingIdleTimeout, fsm.KeptBytes>>20),
-	}
+	return asFailure(err).withDetail(fmt.Sprintf("revision %d of this listing is gone: it is kept for %v after each page, unless later changes exceed %d MiB, too many listings are in progress, or the cluster is restored. Restart the listing and read its pages sooner",
+		l.Revision, listingIdleTimeout, fsm.KeptBytes>>20))
 }
 
 // pageFromPeer fetches the page from another member when this node no longer has the listing's

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -19,8 +18,8 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
-	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 const (
@@ -404,37 +403,16 @@ func readFailure(err error) error {
 	if err == nil {
 		return nil
 	}
-	var code string
-	var restored *leaderlink.RestoredError
-	var leaderless *node.LeaderlessError
-	switch {
-	case errors.As(err, &restored):
-		// Go clients of earlier releases reset their last seen revision only on this code.
+	switch p := service.ProblemOf(err); p.Code {
+	case api.CodeNotCaughtUp, api.CodeTooStale, api.CodeRevisionNotReached:
+		return newFailure(err, p)
+	case api.CodeOutcomeUnknown:
 		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeRevisionNotReached, newest: &restored.Newest,
-			detail: err.Error() + ". Read without min_revision",
+			status: http.StatusServiceUnavailable, code: api.CodeReadTimeout, retry: true,
+			detail: "the read could not be confirmed in time: " + err.Error() + adviceOnRead,
 		}
-	case errors.As(err, &leaderless) && !leaderless.Behind:
-		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeTooStale, retry: true,
-			detail: err.Error() + ": ask another node, or start members until a majority is up; without one, stop this node and save its data with keyval log backup",
-		}
-	case errors.Is(err, node.ErrNotCaughtUp):
-		code = api.CodeNotCaughtUp
-	case errors.Is(err, node.ErrTooStale):
-		code = api.CodeTooStale
-	case errors.Is(err, node.ErrRevisionNotReached):
-		code = api.CodeRevisionNotReached
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, node.ErrUnknownOutcome):
-		code = api.CodeReadTimeout
-		err = fmt.Errorf("the read could not be confirmed in time: %w", err)
-	default:
-		return err
 	}
-	return &failure{
-		status: http.StatusServiceUnavailable, code: code, retry: true,
-		detail: err.Error() + ": try again soon, or ask another node",
-	}
+	return err
 }
 
 // noQuorumCodes are the problems of a read that has reached no leader with a quorum.
@@ -442,15 +420,14 @@ var noQuorumCodes = []string{api.CodeNoLeader, api.CodeNotLeader, api.CodeLeader
 
 // suggestStale adds the stale level to the error of a read that lacks a quorum, if this node would serve it.
 func (h *Handler) suggestStale(r *http.Request, err error) error {
-	f := *asFailure(err)
+	f := asFailure(err)
 	if !slices.Contains(noQuorumCodes, f.code) || forwarded(r) {
 		return err
 	}
 	if _, refused := h.node.ReadBarrier(r.Context(), node.ReadOptions{Consistency: node.ReadStale}); refused != nil {
 		return err
 	}
-	f.detail += ". To read this node's own copy, which may be outdated, use ?consistency=stale"
-	return &f
+	return f.withDetail(f.detail + ". To read this node's own copy, which may be outdated, use ?consistency=stale")
 }
 
 // getReadIndex returns the read index, which a follower must apply before it serves a linearizable

@@ -118,41 +118,26 @@ const resyncAdvice = ", and watch since the " + headerRevision + " of that respo
 
 // watchFailure converts the error of a watch that cannot continue.
 func (h *Handler) watchFailure(err error) *failure {
-	var compacted *fsm.CompactedError
-	var restored *leaderlink.RestoredError
-	switch {
-	case errors.Is(err, watch.ErrClosed):
-		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeShuttingDown, retry: true,
-			detail: err.Error() + ": resume at another node from the last event's id",
-		}
-	case errors.Is(err, node.ErrNoLeader):
-		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeNoLeader, retry: true,
-			detail: err.Error() + ", so this node may be missing changes: resume at another node from the last event's id",
-		}
-	case errors.Is(err, watch.ErrOverShare):
-		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeTooManyWatches, retry: true,
-			detail: "this client holds most of the watches that this node allows, and the rest are kept for others: close some, or ask another node",
-		}
-	case errors.Is(err, watch.ErrTooMany):
-		return &failure{
-			status: http.StatusServiceUnavailable, code: api.CodeTooManyWatches, retry: true,
-			detail: fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.opts.MaxWatches),
-		}
-	case errors.As(err, &compacted):
-		return &failure{
-			status: http.StatusGone, code: api.CodeCompacted, oldest: compacted.Oldest,
-			detail: fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, resyncAdvice),
-		}
-	case errors.As(err, &restored):
+	if restored, ok := errors.AsType[*leaderlink.RestoredError](err); ok {
 		return &failure{
 			status: http.StatusGone, code: api.CodeCompacted, newest: &restored.Newest,
 			detail: fmt.Sprintf("%v. Read the keys again%s", err, resyncAdvice),
 		}
 	}
-	return asFailure(readFailure(err))
+	f := asFailure(readFailure(err))
+	switch {
+	case errors.Is(err, watch.ErrClosed):
+		return f.withDetail(err.Error() + ": resume at another node from the last event's id")
+	case errors.Is(err, node.ErrNoLeader):
+		return f.withDetail(err.Error() + ", so this node may be missing changes: resume at another node from the last event's id")
+	case errors.Is(err, watch.ErrOverShare):
+		return f.withDetail("this client holds most of the watches that this node allows, and the rest are kept for others: close some, or ask another node")
+	case errors.Is(err, watch.ErrTooMany):
+		return f.withDetail(fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.opts.MaxWatches))
+	case errors.As(err, new(*fsm.CompactedError)):
+		return f.withDetail(fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, resyncAdvice))
+	}
+	return f
 }
 
 func wireEvent(e fsm.Event) api.Event {

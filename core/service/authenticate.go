@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
@@ -62,8 +63,8 @@ func (o *Origin) isPeer() (is bool) {
 }
 
 var (
-	errNoCredentials = &Error{BadCredentials, "this node cannot check passwords and tokens"}
-	errNotPeer       = &Error{Forbidden, "the headers Keyval-Forwarded-By and Keyval-User are reserved for cluster nodes, and this request has no node certificate: omit them, or make sure that the node presents its certificate"}
+	errNoCredentials = &Error{api.CodeUnauthorized, "this node cannot check passwords and tokens"}
+	errNotPeer       = &Error{api.CodeForbidden, "the headers Keyval-Forwarded-By and Keyval-User are reserved for cluster nodes, and this request has no node certificate: omit them, or make sure that the node presents its certificate"}
 )
 
 // identify authenticates the credentials in e. Having none is not an error, since some calls are
@@ -140,14 +141,14 @@ func (s *Service) checkAuthorization(ctx context.Context, from *sender, e *authI
 	case strings.EqualFold(scheme, "Basic"):
 		name, password, ok := parseBasic(presented)
 		if !ok {
-			return &Error{BadCredentials, "malformed Basic credentials: expected name:password in base64"}
+			return &Error{api.CodeUnauthorized, "malformed Basic credentials: expected name:password in base64"}
 		}
 		if from.user, err = s.checkPassword(ctx, name, password, e.from); err == nil {
 			from.credential = from.user.PasswordCredential()
 		}
 		return err
 	}
-	return &Error{BadCredentials, "the Authorization scheme must be Bearer or Basic"}
+	return &Error{api.CodeUnauthorized, "the Authorization scheme must be Bearer or Basic"}
 }
 
 func parseBasic(presented string) (name, password string, ok bool) {
@@ -188,7 +189,7 @@ func (s *Service) checkPassword(ctx context.Context, name, password, from string
 	at, _ := netip.ParseAddrPort(from) // clients without an address share one rate limit
 	u, err := s.cfg.Credentials.Password(ctx, name, password, at.Addr())
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-		return nil, &Error{Busy, "too many passwords are waiting to be checked; nothing was changed: try again soon, or log in once and send the token"}
+		return nil, &Error{api.CodeBusy, "too many passwords are waiting to be checked; nothing was changed: try again soon, or log in once and send the token"}
 	}
 	return u, err
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -119,7 +120,7 @@ func TestEnforcingNeedsRootWhoCanLogIn(t *testing.T) {
 				User: old.GetUser(), Kind: tt.kind, SecretHash: []byte("hash"), EndsMs: time.Now().Add(tt.ttl).UnixMilli(),
 			}))
 			_, err := f.s.MayEnforce(false)
-			if e, is := errors.AsType[*Error](err); is != tt.refused || is && e.Reason != NoRoot {
+			if e, is := errors.AsType[*Error](err); is != tt.refused || is && e.Code != api.CodeNoRoot {
 				t.Errorf("got %v, want it refused: %t", err, tt.refused)
 			}
 		})

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
@@ -39,7 +40,7 @@ func (s *sender) meets(needs access.Requirement) error {
 		if s.peer {
 			return nil
 		}
-		return &Error{Forbidden, "this endpoint is only for cluster nodes and requires a node certificate"}
+		return &Error{api.CodeForbidden, "this endpoint is only for cluster nodes and requires a node certificate"}
 	case access.NeedsStream:
 		if s.peer {
 			return nil
@@ -180,7 +181,7 @@ func (c *Caller) MaySetPassword(ctx context.Context, name, current string) (as *
 			return u.CheckRoot()
 		}
 		if _, err = c.s.checkPassword(ctx, name, current, c.origin.Addr); errors.Is(err, credentials.ErrInvalid) {
-			return &Error{Forbidden, `the field "current" does not match your current password; nothing was changed`}
+			return &Error{api.CodeForbidden, `the field "current" does not match your current password; nothing was changed`}
 		}
 		return err
 	}
@@ -224,7 +225,7 @@ func mayCreateToken(rules *access.Rules, by access.Credential) error {
 	if u, known := rules.UserByID(creator.GetUser()); known && u.IsRoot() {
 		return nil
 	}
-	return &Error{Forbidden, "an API token cannot create tokens, which would stay valid when it is revoked: " +
+	return &Error{api.CodeForbidden, "an API token cannot create tokens, which would stay valid when it is revoked: " +
 		"log in with a password, or have a user with the role root create the token"}
 }
 
@@ -236,7 +237,7 @@ func (s *Service) MayEnforce(plainText bool) (done func(), err error) {
 	switch port, secured := s.cfg.PeerPort, s.cfg.Secured(); {
 	case port != nil && !secured && (plainText || port.ClientTLS()):
 		if err := port.CheckMembers(); err != nil {
-			return nil, &Error{NotSecured, err.Error() + "; nothing was changed"}
+			return nil, &Error{api.CodeNotSecured, err.Error() + "; nothing was changed"}
 		}
 		return func() {}, s.checkEnforceable(true, plainText)
 	case secured || !plainText:
@@ -260,7 +261,7 @@ func (s *Service) alone() bool {
 
 func (s *Service) checkEnforceable(secured, plainText bool) error {
 	if s.cfg.Credentials == nil || !secured {
-		return &Error{NotSecured, "access control requires mutual TLS between nodes and TLS for clients: run keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed"}
+		return &Error{api.CodeNotSecured, "access control requires mutual TLS between nodes and TLS for clients: run keyval secure, or start each node with -raft-ca and -http-cert; nothing was changed"}
 	}
 	// Installers for etcd prepare a single member, and then restart it with a CA for clients.
 	certificates := s.cfg.CertificateUsers || plainText && s.cfg.PeerPort != nil && s.alone()
@@ -274,7 +275,7 @@ func (s *Service) checkEnforceable(secured, plainText bool) error {
 	if slices.ContainsFunc(rules.Users(), canLogIn) {
 		return nil
 	}
-	return &Error{NoRoot, "no user would be able to manage users: first add one with the role root and a password (POST /users); nothing was changed"}
+	return &Error{api.CodeNoRoot, "no user would be able to manage users: first add one with the role root and a password (POST /users); nothing was changed"}
 }
 
 // MayJoin refuses a second node if the first enforces access without certificates or a [PeerPort], and
@@ -285,7 +286,7 @@ func (s *Service) MayJoin() (done func(), err error) {
 		return s.joining.RUnlock, nil
 	}
 	s.joining.RUnlock()
-	return nil, &Error{NotSecured, "authentication is enabled, but nodes have no certificates to authenticate forwarded requests: disable it (etcdctl auth disable), create certificates with keyval secure, then join; nothing was changed"}
+	return nil, &Error{api.CodeNotSecured, "authentication is enabled, but nodes have no certificates to authenticate forwarded requests: disable it (etcdctl auth disable), create certificates with keyval secure, then join; nothing was changed"}
 }
 
 // retryIfOutdated runs an access check. This node may not yet know of a new user, token or right, so

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/node"
@@ -60,7 +61,7 @@ func TestTokenOfAnotherUserDoesNotLetRootLogIn(t *testing.T) {
 	anna := f.apply(t, command.AddUser(&commandpb.User{Name: "anna"}))
 	f.apply(t, command.AddToken(&commandpb.Token{User: anna, Kind: commandpb.Token_KIND_PROGRAM, SecretHash: []byte("hash")}))
 	_, err := f.s.MayEnforce(false)
-	if e, is := errors.AsType[*Error](err); !is || e.Reason != NoRoot {
+	if e, is := errors.AsType[*Error](err); !is || e.Code != api.CodeNoRoot {
 		t.Errorf("got %v, want it refused for lack of a root", err)
 	}
 }

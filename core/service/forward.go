@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
@@ -255,7 +256,7 @@ func (c *Caller) ServeCall(ctx context.Context, name string, request []byte, adm
 	}
 	calls := c.s.calls.Load()
 	if calls == nil || calls.Call == nil {
-		return nil, false, &Error{NoAPI, "this node serves no other API"}
+		return nil, false, &Error{api.CodeNotFound, "this node serves no other API"}
 	}
 	c.admitAnswer = admit
 	reply, refused = calls.Call(ctx, c, name, request)

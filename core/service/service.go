@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -140,37 +139,6 @@ func (c *Caller) WatchGroup() *watch.Group {
 }
 
 func (s *Service) rules() *access.Rules { return s.cfg.Node.Access() }
-
-var (
-	// ErrUnauthenticated means that authentication is required and the caller presented no
-	// credentials.
-	ErrUnauthenticated = errors.New("authentication required")
-	// ErrCertificate means that a client certificate names an unknown user. Retrying with another
-	// password or token would not help.
-	ErrCertificate = errors.New("there is no such user")
-)
-
-// Error is a refusal that no other package has an error for. The call has changed nothing.
-type Error struct {
-	Reason Reason
-	Detail string
-}
-
-func (e *Error) Error() string { return e.Detail }
-
-// Reason classifies an [Error].
-type Reason int
-
-// The reasons for an [Error].
-const (
-	BadCredentials       Reason = iota + 1 // they are malformed, or this node cannot check them
-	MisplacedCredentials                   // an operation has its own, although its stream has a user
-	Forbidden
-	Busy
-	NotSecured // nodes cannot authenticate each other
-	NoRoot     // no user could manage users
-	NoAPI      // no API is registered for a forwarded call
-)
 
 // background runs tasks outside of calls until the service is closed.
 type background struct {

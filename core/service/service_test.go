@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command"
@@ -222,7 +223,7 @@ func TestOnlyNodesForwardCalls(t *testing.T) {
 	}
 	for _, presented := range []Credentials{{}, {Authorization: f.bearer}, named} {
 		_, _, err := f.request(t, client{false, presented}).ServeCall(t.Context(), "", nil, nil)
-		if e, is := errors.AsType[*Error](err); !is || e.Reason != Forbidden {
+		if e, is := errors.AsType[*Error](err); !is || e.Code != api.CodeForbidden {
 			t.Errorf("a client's call with %+v: got %v, want it forbidden", presented, err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
@@ -43,7 +44,7 @@ const (
 	errTokenRevoked    revokedError = "the token was revoked"
 )
 
-var errPeerEnded = &Error{Forbidden, "the node certificate of this connection is no longer accepted: its node was removed, or it has expired or was replaced"}
+var errPeerEnded = &Error{api.CodeForbidden, "the node certificate of this connection is no longer accepted: its node was removed, or it has expired or was replaced"}
 
 // sender returns the client's identity under the current rules.
 func (a *streamAuth) sender() (*sender, error) {
@@ -78,7 +79,7 @@ func (a *streamAuth) senderOf(ctx context.Context, op *Origin) (*sender, error) 
 	case a.info.peer:
 		return a.s.peerSender(&authInfo{Credentials: presented})
 	case presented.Authorization != "":
-		return nil, &Error{MisplacedCredentials, "a stream belongs to one user: send Authorization with POST /stream, and not with its operations"}
+		return nil, &Error{api.CodeUnsupportedHeader, "a stream belongs to one user: send Authorization with POST /stream, and not with its operations"}
 	case presented.Forwarded || presented.OnBehalfOf != "":
 		return a.s.identify(ctx, op.authInfo()) // which refuses it
 	}

@@ -1,6 +1,7 @@
 package etcdapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -11,53 +12,78 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/core/ratelimit"
 	"github.com/forkbikash/keyval/core/service"
-	"github.com/forkbikash/keyval/core/watch"
 )
 
-// etcdErrors maps errors to their etcd equivalents, whose texts clients compare. The first
-// match wins.
-var etcdErrors = []struct{ is, as error }{
+// finerErrors are the errors for which etcd has a more exact text than for their code. The first match wins.
+var finerErrors = []struct{ is, as error }{
 	{node.ErrUnknownOutcome, rpctypes.ErrGRPCTimeoutDueToLeaderFail},
-	{fsm.ErrFutureRevision, rpctypes.ErrGRPCFutureRev},
-	{fsm.ErrNoLease, rpctypes.ErrGRPCLeaseNotFound},
-	{fsm.ErrLeaseExists, rpctypes.ErrGRPCLeaseExist},
-	{fsm.ErrTTL, rpctypes.ErrGRPCLeaseTTLTooLarge},
-	{fsm.ErrNoKey, rpctypes.ErrGRPCKeyNotFound},
-	{fsm.ErrEmptyKey, rpctypes.ErrGRPCEmptyKey},
-	{fsm.ErrTooLarge, rpctypes.ErrGRPCRequestTooLarge},
-	{fsm.ErrTooMany, rpctypes.ErrGRPCTooManyOps},
-	{fsm.ErrFull, rpctypes.ErrGRPCNoSpace},
-	{fsm.ErrNotOwner, rpctypes.ErrGRPCPermissionDenied},
-	{node.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
-	{node.ErrNoLeader, rpctypes.ErrGRPCNoLeader},
-	{node.ErrNotCaughtUp, rpctypes.ErrGRPCNoLeader},
-	{node.ErrTooStale, rpctypes.ErrGRPCNoLeader},
-	{node.ErrClosed, rpctypes.ErrGRPCStopped},
-	{watch.ErrClosed, rpctypes.ErrGRPCStopped},
-	{service.ErrUnauthenticated, rpctypes.ErrGRPCUserEmpty},
-	{service.ErrCertificate, rpctypes.ErrGRPCPermissionDenied},
-	{credentials.ErrInvalid, rpctypes.ErrGRPCInvalidAuthToken},
-	{credentials.ErrExpired, rpctypes.ErrGRPCInvalidAuthToken},
-	{credentials.ErrJoinOnly, rpctypes.ErrGRPCInvalidAuthToken},
-	{access.ErrUserGone, rpctypes.ErrGRPCInvalidAuthToken},
-	{access.ErrRevoked, rpctypes.ErrGRPCInvalidAuthToken},
-	{access.ErrNoUser, rpctypes.ErrGRPCUserNotFound},
-	{access.ErrUserExists, rpctypes.ErrGRPCUserAlreadyExist},
-	{access.ErrNoRole, rpctypes.ErrGRPCRoleNotFound},
-	{access.ErrRoleExists, rpctypes.ErrGRPCRoleAlreadyExist},
-	{access.ErrNotGranted, rpctypes.ErrGRPCPermissionNotGranted},
-	{access.ErrPermission, rpctypes.ErrGRPCInvalidAuthMgmt},
-	{access.ErrRootRole, rpctypes.ErrGRPCInvalidAuthMgmt},
-	{access.ErrNoRoot, rpctypes.ErrGRPCInvalidAuthMgmt},
 	{context.Canceled, rpctypes.ErrGRPCCanceled},
 	{context.DeadlineExceeded, rpctypes.ErrGRPCTimeout},
+	{fsm.ErrLeaseExists, rpctypes.ErrGRPCLeaseExist},
+	{fsm.ErrTTL, rpctypes.ErrGRPCLeaseTTLTooLarge},
+	{service.ErrUnauthenticated, rpctypes.ErrGRPCUserEmpty},
+	{service.ErrCertificate, rpctypes.ErrGRPCPermissionDenied},
+	{access.ErrUserGone, rpctypes.ErrGRPCInvalidAuthToken},
+}
+
+// etcdErrors maps codes to their etcd equivalents, whose texts clients compare.
+var etcdErrors = map[string]error{
+	api.CodeNoLeader:             rpctypes.ErrGRPCNoLeader,
+	api.CodeNotLeader:            rpctypes.ErrGRPCNoLeader,
+	api.CodeNotCaughtUp:          rpctypes.ErrGRPCNoLeader,
+	api.CodeTooStale:             rpctypes.ErrGRPCNoLeader,
+	api.CodeLeaderUnreachable:    rpctypes.ErrGRPCNoLeader,
+	api.CodeLeaderAddressUnknown: rpctypes.ErrGRPCNoLeader,
+	api.CodeBadGateway:           rpctypes.ErrGRPCNoLeader,
+	api.CodeUnsupportedHeader:    rpctypes.ErrGRPCNoLeader, // the call cannot be forwarded
+	api.CodeBusy:                 rpctypes.ErrGRPCRequestTooManyRequests,
+	api.CodeShuttingDown:         rpctypes.ErrGRPCStopped,
+
+	api.CodeEmptyKey:          rpctypes.ErrGRPCEmptyKey,
+	api.CodeKeyNotFound:       rpctypes.ErrGRPCKeyNotFound,
+	api.CodeLeaseNotFound:     rpctypes.ErrGRPCLeaseNotFound,
+	api.CodeValueTooLarge:     rpctypes.ErrGRPCRequestTooLarge,
+	api.CodeTooManyOperations: rpctypes.ErrGRPCTooManyOps,
+	api.CodeQuotaExceeded:     rpctypes.ErrGRPCNoSpace,
+	api.CodeCompacted:         rpctypes.ErrGRPCCompacted,
+	api.CodeFutureRevision:    rpctypes.ErrGRPCFutureRev,
+
+	api.CodeUnauthorized:       rpctypes.ErrGRPCInvalidAuthToken,
+	api.CodeForbidden:          rpctypes.ErrGRPCPermissionDenied,
+	api.CodeUserNotFound:       rpctypes.ErrGRPCUserNotFound,
+	api.CodeUserExists:         rpctypes.ErrGRPCUserAlreadyExist,
+	api.CodeRoleNotFound:       rpctypes.ErrGRPCRoleNotFound,
+	api.CodeRoleExists:         rpctypes.ErrGRPCRoleAlreadyExist,
+	api.CodePermissionNotFound: rpctypes.ErrGRPCPermissionNotGranted,
+	api.CodeInvalidPermission:  rpctypes.ErrGRPCInvalidAuthMgmt,
+	api.CodeRootRole:           rpctypes.ErrGRPCInvalidAuthMgmt,
+	api.CodeNoRoot:             rpctypes.ErrGRPCInvalidAuthMgmt,
+
+	api.RefusedNotMember:    rpctypes.ErrGRPCMemberNotFound,
+	api.RefusedAddressClash: rpctypes.ErrGRPCPeerURLExist,
+	api.RefusedLastVoter:    rpctypes.ErrGRPCMemberNotEnoughStarted,
+	api.RefusedQuorum:       rpctypes.ErrGRPCUnhealthy,
+}
+
+// grpcCodes is for the errors that keep keyval's text: a [service.Error], and those that etcd does not have.
+var grpcCodes = map[string]codes.Code{
+	api.CodeUnauthorized:      codes.Unauthenticated,
+	api.CodeForbidden:         codes.PermissionDenied,
+	api.CodeBusy:              codes.Unavailable,
+	api.CodeTooManyRequests:   codes.ResourceExhausted,
+	api.CodeTooManyAttempts:   codes.ResourceExhausted,
+	api.CodeUnsupportedHeader: codes.InvalidArgument,
+	api.CodeNotFound:          codes.InvalidArgument,
+	api.CodeAnswerTooLarge:    codes.InvalidArgument,
+	api.CodeInvalidName:       codes.InvalidArgument,
+	api.CodeInvalidPassword:   codes.InvalidArgument,
+	api.CodeNotSecured:        codes.FailedPrecondition,
+	api.CodeNoRoot:            codes.FailedPrecondition,
+	api.CodeTooMany:           codes.FailedPrecondition,
+	api.CodeUpgradeFirst:      codes.FailedPrecondition,
 }
 
 // asStatus converts an error to the gRPC status that the client receives.
@@ -68,72 +94,31 @@ func asStatus(err error) error {
 	if _, is := err.(interface{ GRPCStatus() *status.Status }); is {
 		return err
 	}
-	for _, k := range etcdErrors {
+	for _, k := range finerErrors {
 		if errors.Is(err, k.is) {
 			return k.as
 		}
 	}
-	var compacted *fsm.CompactedError
-	var moved *node.NotLeaderError
-	var notServed *leaderlink.NotServedError
-	var answered *service.AnswerError
-	var denied *access.DeniedError
-	var exceeded *ratelimit.ExceededError
-	var refused *node.Refusal
+	code := service.ProblemOf(err).Code
+	grpcCode := cmp.Or(grpcCodes[code], codes.Unknown)
 	var shared *service.Error
+	var refused *node.Refusal
+	var answered *service.AnswerError
 	switch {
-	case errors.As(err, &compacted):
-		return rpctypes.ErrGRPCCompacted
-	case errors.As(err, &moved), errors.As(err, &notServed):
-		return rpctypes.ErrGRPCNoLeader
-	case errors.As(err, &denied):
-		return rpctypes.ErrGRPCPermissionDenied
-	case errors.As(err, &exceeded), errors.As(err, new(*credentials.ThrottledError)):
-		return status.Error(codes.ResourceExhausted, err.Error())
-	case errors.As(err, new(*fsm.PrefixFullError)): // not etcd's error, which means that the whole store is full
+	case errors.As(err, &shared):
+		return status.Error(grpcCode, shared.Detail)
+	case etcdErrors[code] != nil:
+		return etcdErrors[code]
+	case code == api.CodePrefixQuotaExceeded: // not etcd's error, which means that the whole store is full
 		return status.Error(codes.ResourceExhausted, prefixFull+err.Error())
 	case errors.As(err, &refused):
-		return refusedStatus(refused)
-	case errors.Is(err, fsm.ErrAnswerTooLarge), errors.Is(err, access.ErrName), errors.Is(err, credentials.ErrPassword), errors.Is(err, credentials.ErrHash):
-		return status.Error(codes.InvalidArgument, err.Error())
-	case errors.Is(err, access.ErrTooMany), errors.Is(err, command.ErrTooNew), errors.Is(err, node.ErrNoCopy):
+		return status.Error(codes.FailedPrecondition, refused.Detail)
+	case errors.Is(err, node.ErrNoCopy):
 		return status.Error(codes.FailedPrecondition, err.Error())
-	case errors.As(err, &shared):
-		return status.Error(serviceCode(shared.Reason), shared.Detail)
 	case errors.As(err, &answered):
 		return answeredStatus(answered)
 	}
-	return status.Error(codes.Unknown, err.Error())
-}
-
-// refusedStatus converts a refused membership change.
-func refusedStatus(r *node.Refusal) error {
-	switch r.Code {
-	case api.RefusedNotMember:
-		return rpctypes.ErrGRPCMemberNotFound
-	case api.RefusedAddressClash:
-		return rpctypes.ErrGRPCPeerURLExist
-	case api.RefusedLastVoter:
-		return rpctypes.ErrGRPCMemberNotEnoughStarted
-	case api.RefusedQuorum:
-		return rpctypes.ErrGRPCUnhealthy
-	}
-	return status.Error(codes.FailedPrecondition, r.Detail)
-}
-
-// serviceCode returns the gRPC code for a refusal of the service.
-func serviceCode(r service.Reason) codes.Code {
-	switch r {
-	case service.BadCredentials:
-		return codes.Unauthenticated
-	case service.Forbidden:
-		return codes.PermissionDenied
-	case service.NotSecured, service.NoRoot:
-		return codes.FailedPrecondition
-	case service.Busy:
-		return codes.Unavailable
-	}
-	return codes.InvalidArgument
+	return status.Error(grpcCode, err.Error())
 }
 
 // answeredStatus converts an error that the leader returned before the call reached its etcd
