@@ -154,9 +154,9 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 			Role: string(m.Role), Joining: m.Joining, Drained: m.Drained, LogStore: m.LogStore, Transport: m.Transport,
 		}
 		if m.Behind != "" {
-			w := api.Warning{Code: api.WarningBehind, Member: m.ID, Snapshot: m.ReceivesSnapshot}
-			w.Message, w.Remedy, _ = strings.Cut(m.Behind, ": ") // as node.Member documents
-			resp.WarningDetails = append(resp.WarningDetails, w)
+			resp.WarningDetails = append(resp.WarningDetails, api.Warning{
+				Code: api.WarningBehind, Member: m.ID, Snapshot: m.ReceivesSnapshot, Message: m.Behind, Remedy: m.BehindRemedy,
+			})
 		}
 		if m.Incarnation != 0 {
 			member.Incarnation = formatHex(m.Incarnation)

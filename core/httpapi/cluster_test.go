@@ -282,7 +282,7 @@ func TestSilentMembers(t *testing.T) {
 
 func TestClusterWarnsOfAMemberThatIsBehind(t *testing.T) {
 	n := newFake("n1")
-	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB: write less", ReceivesSnapshot: true}}
+	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB", BehindRemedy: "write less", ReceivesSnapshot: true}}
 	c := clusterOf(t, call(New(n, Options{}), "GET", "/cluster", "").Body.String())
 	details := []api.Warning{{Code: api.WarningBehind, Member: "n2", Snapshot: true, Message: "behind by 1MiB", Remedy: "write less"}}
 	if !slices.Equal(c.WarningDetails, details) {

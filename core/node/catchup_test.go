@@ -134,7 +134,10 @@ func (c thinCluster) write() (stop func()) {
 	}
 }
 
-func (c thinCluster) report() string { return c.leader.Cluster().Members[2].Behind }
+func (c thinCluster) report() string {
+	m := c.leader.Cluster().Members[2]
+	return strings.TrimSuffix(m.Behind+": "+m.BehindRemedy, ": ")
+}
 
 func (c thinCluster) awaitReport(pattern string) []string {
 	c.t.Helper()

@@ -96,8 +96,17 @@ func (c *catchUp) progress(logLeft uint64, unfailing bool, slowDisk time.Duratio
 	return p
 }
 
-// String returns the text of node.Member.Behind. A colon begins the advice.
+// String returns the whole of [Progress.Describe].
 func (p Progress) String() string {
+	what, remedy := p.Describe()
+	if remedy != "" {
+		return what + ": " + remedy
+	}
+	return what
+}
+
+// Describe returns the texts of node.Member.Behind and BehindRemedy.
+func (p Progress) Describe() (text, remedy string) {
 	behind, what, cause := "behind by "+sizeText(float64(p.Left)), "the log", ""
 	if p.Snapshot {
 		what = "a snapshot"
@@ -107,23 +116,23 @@ func (p Progress) String() string {
 	}
 	switch p.Outlook {
 	case CatchesUp:
-		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", behind, what, sizeText(p.Rate), p.ETA)
+		return fmt.Sprintf("%s, receives %s at %s/s, and will catch up in about %v", behind, what, sizeText(p.Rate), p.ETA), ""
 	case InstallsSnapshot:
-		return behind + ", and is receiving the end of a snapshot or installing it"
+		return behind + ", and is receiving the end of a snapshot or installing it", ""
 	case ReceivesEntry:
-		return fmt.Sprintf("%s, and is receiving one entry of %s", behind, sizeText(float64(p.Entry)))
+		return fmt.Sprintf("%s, and is receiving one entry of %s", behind, sizeText(float64(p.Entry))), ""
 	case ReceivesLargeRequest:
-		return behind + ", and is receiving a large request"
+		return behind + ", and is receiving a large request", ""
 	case SnapshotsFail:
 		why := strings.ReplaceAll(p.Failure.Error(), ": ", ", ")
-		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s): check its log, its disk space and its link to the leader", behind, p.Failures, why)
+		return fmt.Sprintf("%s, and %d snapshots in a row have failed (%s)", behind, p.Failures, why), "check its log, its disk space and its link to the leader"
 	case StoresNothing:
-		return fmt.Sprintf("%s, and has stored nothing for at least %v%s: check its log, its disk and its link to the leader", behind, p.Stalled, cause)
+		return fmt.Sprintf("%s, and has stored nothing for at least %v%s", behind, p.Stalled, cause), "check its log, its disk and its link to the leader"
 	case TooSlow:
-		return fmt.Sprintf("%s, and will not catch up, because it receives %s at %s/s while clients write %s/s%s: give it a faster link or disk, or write less",
-			behind, what, sizeText(p.Rate), sizeText(p.Writes), cause)
+		return fmt.Sprintf("%s, and will not catch up, because it receives %s at %s/s while clients write %s/s%s",
+			behind, what, sizeText(p.Rate), sizeText(p.Writes), cause), "give it a faster link or disk, or write less"
 	}
-	return ""
+	return "", ""
 }
 
 // sizeText formats a number of bytes.
