@@ -5,10 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"regexp"
 	"strconv"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -154,51 +151,11 @@ func newFailure(err error, p service.Problem) *failure {
 	}
 	more, ok := advice[p.Code]
 	if !ok {
-		more = "; nothing was changed"
+		more = AdviceUnchanged
 	}
 	f.detail = err.Error() + more
 	f.describe(err)
 	return f
-}
-
-const adviceOnRead = ": try again soon, or ask another node"
-
-// advice follows the text of an error with that code. The default is that nothing was changed.
-var advice = map[string]string{
-	api.CodeOutcomeUnknown:     ": it may have taken effect, or may yet. Check before you send it again",
-	api.CodeNotCaughtUp:        adviceOnRead,
-	api.CodeTooStale:           adviceOnRead,
-	api.CodeRevisionNotReached: adviceOnRead,
-	api.CodeNotLeader:          "; nothing was changed, send the request there",
-	api.CodeNoLeader:           "; nothing was changed. Try again soon. If this persists, too few members are up or reachable",
-	api.CodeBusy:               "; nothing was changed, try again",
-	api.CodeShuttingDown:       "; nothing was changed, try another node",
-	api.CodeUnauthorized:       howToLogIn,
-
-	api.CodeKeyNotFound:   ", so there is nothing to keep; nothing was changed",
-	api.CodeLeaseNotFound: ": it expired, was revoked or was never granted; nothing was changed",
-	api.CodeQuotaExceeded: " (the setting quota_bytes, which PATCH /settings changes); nothing was changed",
-	api.CodeQuotaNotFound: "; list the quotas to see their prefixes",
-
-	api.CodeIdempotencyKeyReused:  "; nothing was changed: choose a new key for each write",
-	api.CodeIdempotencyKeyExpired: ": too many other writes have completed since, or a backup was restored. This request changed nothing. If it was never sent before, send it again with the " + api.HeaderAnswered + " of this response",
-	api.CodeAnswerGone:            ": this time nothing was changed",
-	api.CodeSessionNotFound:       ": it was closed, was evicted or had too many unacknowledged responses. This request changed nothing; the outcome of an earlier one with the same number is unknown",
-	api.CodeRequestAcknowledged:   "; nothing was changed: give each write its own number",
-	api.CodeSessionFull:           "; nothing was changed: acknowledge the responses that you have received",
-
-	api.CodeRestorationLost: "; nothing was changed: start again from the first part",
-	api.CodeArchiveNotFound: "; keyval doctor lists the archives",
-	api.CodeInvalidArchive:  "; remove a retired one with keyval archive forget",
-
-	api.CodeBeforeHistory:      ": choose a later time",
-	api.CodeDiscardedByRestore: ": choose a time outside that gap",
-	api.CodeChanged:            "; nothing was changed: review the differences again",
-	api.CodeHistoryIncomplete:  "; nothing was changed: choose a later time, or make the revert partial to leave those keys out",
-
-	// The text of these says enough.
-	api.CodeEmptyKey: "", api.CodeValueTooLarge: "", api.CodeTooManyOperations: "", api.CodeTooManyAttempts: "",
-	api.CodeCommandRefused: "", api.CodeInternal: "",
 }
 
 // describe copies the fields of err. Some errors also replace the advice of their code.
@@ -223,7 +180,7 @@ func (f *failure) describe(err error) {
 		case *leaderlink.NotServedError:
 			f.detail, f.leader = e.Error(), wirePeer(e.Leader)
 		case *leaderlink.RestoredError:
-			f.detail, f.newest, f.retry = err.Error()+". Read without min_revision", &e.Newest, false
+			f.detail, f.newest, f.retry = err.Error()+AdviceNoMinRevision, &e.Newest, false
 		case *ratelimit.ExceededError:
 			setting := "max_requests_per_second"
 			if e.AtOnce {
@@ -252,22 +209,6 @@ func (f *failure) describe(err error) {
 			f.keys = e.KeyList
 		}
 	}
-}
-
-// howToLogIn ends the detail of each 401.
-const howToLogIn = "; log in with " + loginCommand + ", or send an Authorization header with a Bearer token or Basic credentials"
-
-const loginCommand = "keyval login URL"
-
-// plainHost matches a Host header that is safe to paste into a shell.
-var plainHost = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[\w.:\[\]-]{1,260}$`) })
-
-// withLoginURL puts the address of the request into the advice to log in.
-func withLoginURL(detail string, r *http.Request) string {
-	if r.TLS == nil || !plainHost().MatchString(r.Host) {
-		return detail
-	}
-	return strings.Replace(detail, loginCommand, "keyval login https://"+r.Host, 1)
 }
 
 // challenges is the WWW-Authenticate header of a 401 response.

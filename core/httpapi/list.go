@@ -205,7 +205,7 @@ func historyFailure(err error) error {
 	case api.CodeCompacted:
 		return newFailure(err, p).withDetail(err.Error() + ": read a newer revision or the latest, and restart any listing")
 	case api.CodeFutureRevision:
-		return newFailure(err, p).withDetail(err.Error() + " of this node: give min_revision, too, to wait for it")
+		return newFailure(err, p).withDetail(err.Error() + AdviceMinRevision)
 	}
 	return err
 }

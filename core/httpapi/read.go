@@ -427,7 +427,7 @@ func (h *Handler) suggestStale(r *http.Request, err error) error {
 	if _, refused := h.node.ReadBarrier(r.Context(), node.ReadOptions{Consistency: node.ReadStale}); refused != nil {
 		return err
 	}
-	return f.withDetail(f.detail + ". To read this node's own copy, which may be outdated, use ?consistency=stale")
+	return f.withDetail(f.detail + AdviceStale)
 }
 
 // getReadIndex returns the read index, which a follower must apply before it serves a linearizable

@@ -121,7 +121,7 @@ func (h *Handler) watchFailure(err error) *failure {
 	if restored, ok := errors.AsType[*leaderlink.RestoredError](err); ok {
 		return &failure{
 			status: http.StatusGone, code: api.CodeCompacted, newest: &restored.Newest,
-			detail: fmt.Sprintf("%v. Read the keys again%s", err, resyncAdvice),
+			detail: err.Error() + AdviceReadAgain + resyncAdvice,
 		}
 	}
 	f := asFailure(readFailure(err))
@@ -135,7 +135,7 @@ func (h *Handler) watchFailure(err error) *failure {
 	case errors.Is(err, watch.ErrTooMany):
 		return f.withDetail(fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.opts.MaxWatches))
 	case errors.As(err, new(*fsm.CompactedError)):
-		return f.withDetail(fmt.Sprintf("%v: this watch has missed earlier changes. Read the keys again%s", err, resyncAdvice))
+		return f.withDetail(err.Error() + ": this watch has missed earlier changes" + AdviceReadAgain + resyncAdvice)
 	}
 	return f
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/httpapi"
 )
 
 // accessPlan is what an import does with etcd's users and roles.
@@ -236,7 +237,7 @@ func (r *accessReport) refused(what, name string, err error) bool {
 	case errors.Is(err, access.ErrName):
 		r.refusal = access.ErrName.Error()
 	case errors.As(err, &problem) && problem.Code == api.CodeInvalidName:
-		r.refusal = strings.TrimSuffix(problem.Detail, "; nothing was changed")
+		r.refusal = strings.TrimSuffix(problem.Detail, httpapi.AdviceUnchanged)
 	default:
 		return false
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/httpapi"
 )
 
 const (
@@ -93,7 +94,7 @@ func (i *importer) noteOverwrites(ctx context.Context) {
 
 // readFailure describes the error of a read, without an assurance that would be false of the import.
 func readFailure(ctx context.Context, err error) string {
-	why, _, _ := strings.Cut(session.Failure(ctx, err).Error(), "; nothing was changed")
+	why, _, _ := strings.Cut(session.Failure(ctx, err).Error(), httpapi.AdviceUnchanged)
 	return why
 }
 

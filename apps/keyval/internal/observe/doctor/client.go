@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
+	"github.com/forkbikash/keyval/core/httpapi"
 )
 
 // maxAnswer limits how much of a response is read into memory.
@@ -127,7 +128,7 @@ func FailureReason(err error) string {
 	case errors.As(err, &refused) && refused.Status == http.StatusForbidden:
 		return "requires a user with the metrics permission"
 	case errors.As(err, &refused):
-		reason, _, _ := strings.Cut(refused.Detail, "; log in with ")
+		reason, _, _ := strings.Cut(refused.Detail, httpapi.AdviceLogIn)
 		return reason
 	}
 	if reason, _ := certs.ExplainError(err); reason != "" {
