@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -32,10 +31,16 @@ func (c Config) mayAutoRejoin(err error) bool {
 
 // adviseRejoin adds the remedy to an error that proves damage, unless it has one. A log store knows none.
 func (c Config) adviseRejoin(err error) error {
-	if c.InMemory() || !provesDamage(err) || strings.Contains(err.Error(), "keyval rejoin") {
+	if c.InMemory() || !provesDamage(err) || hasRemedy(err) {
 		return err
 	}
 	return fmt.Errorf("%w: run keyval rejoin %s to join again as a new member; if no other member is left, save what is readable with keyval log backup", err, shellword.Quote(c.Dir))
+}
+
+// hasRemedy reports whether the text of an error that proves damage already says what to do.
+func hasRemedy(err error) bool {
+	var advised interface{ Remedy() string }
+	return errors.As(err, &advised) || errors.Is(err, node.ErrDamaged) || errors.Is(err, datadir.ErrDamagedMarker)
 }
 
 // provesDamage reports whether err means that the contents of the node's files are wrong. A failing disk,

@@ -50,6 +50,18 @@ type damageError struct{ error }
 func (e damageError) Unwrap() error        { return e.error }
 func (e damageError) Is(target error) bool { return target == ErrDamaged }
 
+// restoreError is the error of a start whose snapshot the state machine refuses.
+type restoreError struct{ cause error }
+
+func (e restoreError) Error() string {
+	return fmt.Sprintf("the newest snapshot cannot be restored: %s: %v", e.Remedy(), e.cause)
+}
+
+func (e restoreError) Unwrap() error { return e.cause }
+
+// Remedy returns the advice in the error's text.
+func (restoreError) Remedy() string { return "restore it, or run keyval rejoin DIR to join again" }
+
 // checkedSnapshots is a snapshot store that hides its damaged snapshots. Opening a snapshot reads
 // all of it, so Raft gets the one that was opened for the check.
 type checkedSnapshots struct {

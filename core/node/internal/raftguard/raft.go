@@ -184,7 +184,7 @@ func (r *Raft) Start(ctx context.Context) error {
 		if err == nil {
 			_ = Wait(r.Shutdown().Error, stopTimeout) // the restore error matters more
 		}
-		return fmt.Errorf("the newest snapshot cannot be restored: restore it, or run keyval rejoin DIR to join again: %w", *refused)
+		return restoreError{*refused}
 	}
 	if err != nil {
 		return fmt.Errorf("start Raft: %w", err)
