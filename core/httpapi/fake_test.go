@@ -98,7 +98,7 @@ func (f *fakeNode) Get(key []byte) node.Read {
 
 func (f *fakeNode) GetAt(key []byte, revision uint64) (node.Read, error) {
 	kv, found, err := f.state.GetAt(key, revision)
-	return node.Read{Value: kv.Value, Found: found, ModRevision: kv.ModRevision, Revision: revision, Term: 7}, err
+	return node.Read{KeyValue: kv, Found: found, Revision: revision, Term: 7}, err
 }
 
 func (f *fakeNode) List(q fsm.Query) (fsm.Page, error) { return f.state.List(q) }
@@ -185,7 +185,7 @@ func (f *fakeNode) DryRun(c *commandpb.Command) fsm.Result     { return f.state.
 
 func (n stateNode) Get(key []byte) node.Read {
 	kv, revision, found := n.state.Get(key)
-	return node.Read{Value: kv.Value, Found: found, ModRevision: kv.ModRevision, Revision: revision, Term: 7}
+	return node.Read{KeyValue: kv, Found: found, Revision: revision, Term: 7}
 }
 
 func (n stateNode) Propose(_ context.Context, c *commandpb.Command) (fsm.Result, error) {

@@ -32,7 +32,7 @@ func TestLeases(t *testing.T) {
 		{"PUT", "/key/a?lease=1", "", "v", 200, `{"revision":1}`, `"1"`},
 		{"PUT", "/key/b?lease=2", "", "v", 404, api.CodeLeaseNotFound, ""},
 		{"GET", "/leases", "", "", 200, `{"leases":[{"id":"1","ttl":30,"remaining":29}]}`, ""},
-		{"GET", "/leases/1", "", "", 200, `{"id":"1","ttl":30,"keys":[{"key":"a","create_revision":0,"mod_revision":1,"version":0,"lease":"1"}]}`, ""},
+		{"GET", "/leases/1", "", "", 200, `{"id":"1","ttl":30,"keys":[{"key":"a","create_revision":1,"mod_revision":1,"version":1,"lease":"1"}]}`, ""},
 		{"POST", "/leases/1/keepalive", "", "", 200, `{"id":"1","ttl":30}`, ""},
 		{"DELETE", "/leases/1", "", "", 200, `{"revision":2,"deleted":1}`, ""},
 		{"GET", "/key/a", "", "", 404, api.CodeKeyNotFound, ""},

@@ -5,7 +5,6 @@ import (
 	"go/parser"
 	"go/token"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -54,24 +53,4 @@ func refersToNode(typ ast.Expr) (found bool) {
 		return true
 	})
 	return found
-}
-
-func TestJoinRequestIsConvertedWhole(t *testing.T) {
-	for _, f := range reflect.VisibleFields(reflect.TypeFor[JoinRequest]()) {
-		var r JoinRequest
-		want := reflect.ValueOf(&r).Elem().FieldByIndex(f.Index)
-		switch want.Kind() {
-		case reflect.Struct:
-			continue
-		case reflect.String:
-			want.SetString("set")
-		case reflect.Bool:
-			want.SetBool(true)
-		default:
-			want.SetUint(1)
-		}
-		if got := reflect.ValueOf(r.internal()).FieldByName(f.Name); !got.Equal(want) {
-			t.Errorf("%s: got %v, want %v", f.Name, got, want)
-		}
-	}
 }

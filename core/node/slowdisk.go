@@ -226,7 +226,7 @@ func (n *Node) checkDiskOf(ctx context.Context, id raft.ServerID) error {
 	_, _ = n.Propose(ctx, command.Noop()) // only the member's write matters
 	for n.tooSlowToLead(id) {
 		if disk, _ := n.raft.DiskOf(id); !n.pause(ctx) {
-			return &Refusal{api.RefusedBehind, fmt.Sprintf("%s cannot lead while its disk takes %v per write, which is too slow to win an election: check what else uses that disk",
+			return &Refusal{Code: api.RefusedBehind, Detail: fmt.Sprintf("%s cannot lead while its disk takes %v per write, which is too slow to win an election: check what else uses that disk",
 				id, disk.Latency().Round(time.Millisecond))}
 		}
 	}

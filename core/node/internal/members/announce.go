@@ -163,7 +163,7 @@ func (mg *Manager) isListed(etcdID uint64) bool {
 func newEtcdID() uint64 { return 1 + rand.Uint64N(math.MaxInt64) }
 
 // newRecord returns the record of a node that joins with r. recorded is the one it replaces, if any.
-func (mg *Manager) newRecord(r Request, recorded *pb.Member) *pb.Member {
+func (mg *Manager) newRecord(r JoinRequest, recorded *pb.Member) *pb.Member {
 	inherited := mg.predecessor(r.ID, recorded)
 	before := cmp.Or(inherited, recorded)
 	m := mg.withListing(initialRecord(r, before), r, before)
@@ -190,7 +190,7 @@ func (mg *Manager) newRecord(r Request, recorded *pb.Member) *pb.Member {
 
 // withListing gives m, the new record of the node that sends r, its id and URLs for etcd's API. old is
 // its previous record, or nil.
-func (mg *Manager) withListing(m *pb.Member, r Request, old *pb.Member) *pb.Member {
+func (mg *Manager) withListing(m *pb.Member, r JoinRequest, old *pb.Member) *pb.Member {
 	m.EtcdId, m.PeerUrls, m.ClientUrls = old.GetEtcdId(), old.GetPeerUrls(), splitURLs(r.ClientURLs)
 	if r.Incarnation == 0 && r.ClientURLs == "" { // a third party sent the request
 		m.ClientUrls = old.GetClientUrls()

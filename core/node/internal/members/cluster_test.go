@@ -67,7 +67,9 @@ func (c *fakeCluster) elect() {
 	c.mg = New(Config{
 		ID: "a", RaftAddr: "a", HeartbeatTimeout: time.Second, ElectionTimeout: time.Second, ChangeTimeout: 5 * time.Second,
 		Logger: slog.New(slog.DiscardHandler),
-		Self:   func() Request { return Request{ID: "a", RaftAddr: "a", Incarnation: 1, CommandVersion: c.version} },
+		Self: func() JoinRequest {
+			return JoinRequest{ID: "a", RaftAddr: "a", Incarnation: 1, CommandVersion: c.version}
+		},
 		NameOf: c.nameOf, OnForget: func(raft.ServerID) {}, OnRemoved: func() {},
 	}, c, c, tracker)
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -180,9 +182,9 @@ func (c *fakeCluster) must(actions ...action) {
 	}
 }
 
-func join(id, addr string, incarnation uint64, options ...func(*Request)) action {
+func join(id, addr string, incarnation uint64, options ...func(*JoinRequest)) action {
 	return func(c *fakeCluster) error {
-		r := Request{ID: id, RaftAddr: addr, Incarnation: incarnation, CommandVersion: c.version}
+		r := JoinRequest{ID: id, RaftAddr: addr, Incarnation: incarnation, CommandVersion: c.version}
 		for _, set := range options {
 			set(&r)
 		}
@@ -191,9 +193,9 @@ func join(id, addr string, incarnation uint64, options ...func(*Request)) action
 	}
 }
 
-func asNonvoter(r *Request) { r.Nonvoter = true }
-func withURLs(r *Request)   { r.PeerURLs = "http://" + r.RaftAddr }
-func noWait(r *Request)     { r.Announce = true }
+func asNonvoter(r *JoinRequest) { r.Nonvoter = true }
+func withURLs(r *JoinRequest)   { r.PeerURLs = "http://" + r.RaftAddr }
+func noWait(r *JoinRequest)     { r.Announce = true }
 
 func remove(id string) action {
 	return func(c *fakeCluster) error { return c.mg.Remove(c.t.Context(), id, false) }

@@ -15,27 +15,51 @@ import (
 	"github.com/forkbikash/keyval/core/tick"
 )
 
-// A Request asks the leader to admit a node, or to update its record. node.JoinRequest describes
-// the fields.
-type Request struct {
-	ID, RaftAddr, HTTPAddr, ClusterID string
-	Incarnation                       uint64
-	LogStore, Transport               string
-	CommandVersion                    uint32
-	EncryptionChange                  uint64
-	Announce, Nonvoter, Held          bool
-	EtcdID                            uint64
-	PeerURLs, ClientURLs              string
+// Peer is a node as others address it.
+type Peer struct {
+	ID       string
+	RaftAddr string
+	HTTPAddr string // empty if the node never reported one
 }
 
-// MaxName bounds each id, address and name in a [Request], in bytes.
+// JoinRequest asks the leader to admit a node, or to note what changed about
+// one. ID and RaftAddr are required.
+type JoinRequest struct {
+	Peer
+	ClusterID      string // must match the cluster's; empty if the node has none
+	Incarnation    uint64 // of the node's data directory; 0 when unknown
+	LogStore       string
+	Transport      string
+	CommandVersion uint32 // newest version the node can apply; 0 if unknown, in which case a node that is too old stops and never votes
+	// Held means that CommandVersion is the node's node.Config.MaxFormat. The node can apply all versions
+	// of this build, and so can join a cluster that is already past it.
+	Held bool
+
+	EncryptionChange uint64 // last cluster encryption change that the node has carried out
+
+	// Announce makes Join return as soon as the node is admitted as a nonvoter. Otherwise Join
+	// returns once the node has caught up and, if it is to vote, been promoted.
+	Announce bool
+	// Nonvoter keeps a joining node from voting until [Manager.SetVoting] promotes it. An existing
+	// member keeps its role.
+	Nonvoter bool
+
+	// EtcdID asks for an id in etcd's API, for a node that takes over from a member of etcd. It is
+	// ignored if the member has a stored id, or if another member has this one.
+	EtcdID uint64
+	// PeerURLs and ClientURLs are what etcd's API lists for the node, separated by commas. Peer URLs
+	// that the cluster has stored take precedence, unless the node has moved elsewhere.
+	PeerURLs, ClientURLs string
+}
+
+// MaxName bounds each id, address and name in a [JoinRequest], in bytes.
 const MaxName = 256
 
 // Join admits a node to the cluster, or updates the record of an existing member. It is idempotent.
 // The node first receives the log as a nonvoter and is promoted once it has caught up. An
 // unreachable node is removed again, so a wrong address never costs the quorum. A refusal is a
 // *[Refusal]; other errors are those of [Log.Propose].
-func (mg *Manager) Join(ctx context.Context, r Request) (caughtUp bool, err error) {
+func (mg *Manager) Join(ctx context.Context, r JoinRequest) (caughtUp bool, err error) {
 	if err := mg.leader.Await(ctx); err != nil {
 		return false, err
 	}
@@ -77,7 +101,7 @@ func (mg *Manager) Join(ctx context.Context, r Request) (caughtUp bool, err erro
 }
 
 // checkJoin rejects requests that are invalid regardless of the current membership.
-func (mg *Manager) checkJoin(r Request) error {
+func (mg *Manager) checkJoin(r JoinRequest) error {
 	switch {
 	case r.ID == "" || r.RaftAddr == "":
 		return refuse(api.RefusedInvalid, "a join requires the node's id and Raft address")
@@ -116,7 +140,7 @@ func describeTransports(id, theirs, own string) string {
 
 // admit makes r a member, at least a nonvoter, and returns the attempt that will promote it, or nil
 // if it already votes or is a permanent nonvoter. The caller must hold the membership lock.
-func (mg *Manager) admit(ctx context.Context, r Request) (*attempt, error) {
+func (mg *Manager) admit(ctx context.Context, r JoinRequest) (*attempt, error) {
 	if err := mg.checkJoin(r); err != nil {
 		return nil, err // it was removed while this request waited for its turn
 	}
@@ -165,7 +189,7 @@ func (mg *Manager) admit(ctx context.Context, r Request) (*attempt, error) {
 // findServer returns the server with r's id, or nil. It rejects a join whose addresses belong to
 // another member. A member may take those that another has left, because that one may be waiting for
 // its own.
-func (mg *Manager) findServer(ctx context.Context, r Request) (*raft.Server, error) {
+func (mg *Manager) findServer(ctx context.Context, r JoinRequest) (*raft.Server, error) {
 	var found *raft.Server
 	servers, addr := mg.servers(), raft.ServerAddress(r.RaftAddr)
 	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID }); i >= 0 {
@@ -196,7 +220,7 @@ func (mg *Manager) findServer(ctx context.Context, r Request) (*raft.Server, err
 }
 
 // add makes r a nonvoter with the record m, and starts promoting it.
-func (mg *Manager) add(ctx context.Context, r Request, m *pb.Member) (*attempt, error) {
+func (mg *Manager) add(ctx context.Context, r JoinRequest, m *pb.Member) (*attempt, error) {
 	record := command.SetMember(m)
 	if old := mg.record(r.ID); old != nil && old.GetIncarnation() != r.Incarnation {
 		if err := mg.raft.Propose(ctx, command.RemoveMember(r.ID, old.GetIncarnation(), !old.GetJoining())); err != nil {
@@ -216,7 +240,7 @@ func (mg *Manager) add(ctx context.Context, r Request, m *pb.Member) (*attempt, 
 }
 
 // update records what has changed about a rejoining member: its addresses, log store or release.
-func (mg *Manager) update(ctx context.Context, r Request, server raft.Server, recorded *pb.Member) (*attempt, error) {
+func (mg *Manager) update(ctx context.Context, r JoinRequest, server raft.Server, recorded *pb.Member) (*attempt, error) {
 	addr := raft.ServerAddress(r.RaftAddr)
 	if at := mg.peers.AddressOf(server.ID, server.Address); at != addr {
 		// The requester may be a copy, so a brief stall of the member must not pass for a move.

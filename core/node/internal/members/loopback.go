@@ -11,7 +11,7 @@ import (
 
 // checkForwarding refuses a new node that could not forward requests to this leader, because the leader's
 // HTTP address is loopback and the node is on another machine.
-func (mg *Manager) checkForwarding(ctx context.Context, r Request) error {
+func (mg *Manager) checkForwarding(ctx context.Context, r JoinRequest) error {
 	if is, _ := loopback(mg.cfg.HTTPAddr); !is {
 		return nil
 	}

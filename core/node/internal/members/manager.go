@@ -57,7 +57,7 @@ type Config struct {
 	OnRemoveSilent                    func(member string, silent time.Duration)
 
 	// These are required. They may be called under the membership lock.
-	Self      func() Request             // returns this node's current record
+	Self      func() JoinRequest         // returns this node's current record
 	NameOf    func(etcdID uint64) string // returns "" if no member has that id
 	OnForget  func(raft.ServerID)        // a member has left, moved or been replaced
 	OnRemoved func()                     // this node has removed itself

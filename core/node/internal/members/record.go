@@ -7,7 +7,7 @@ import (
 )
 
 // recordOf converts r to a member record.
-func recordOf(r Request, joining bool) *pb.Member {
+func recordOf(r JoinRequest, joining bool) *pb.Member {
 	return &pb.Member{
 		Id: r.ID, RaftAddr: r.RaftAddr, HttpAddr: r.HTTPAddr, Incarnation: r.Incarnation,
 		LogStore: r.LogStore, Transport: r.Transport, CommandVersion: r.CommandVersion, Joining: joining,
@@ -32,7 +32,7 @@ func asJoined(m *pb.Member) *pb.Member {
 func sameRecord(a, b *pb.Member) bool { return a != nil && b != nil && proto.Equal(a, b) }
 
 // merged returns the record old updated with r. Fields that r omits keep their values.
-func merged(r Request, old *pb.Member) *pb.Member {
+func merged(r JoinRequest, old *pb.Member) *pb.Member {
 	m := withRole(recordOf(r, old.GetJoining()), old)
 	keep := func(field *string, was string) {
 		if *field == "" {
@@ -50,7 +50,7 @@ func merged(r Request, old *pb.Member) *pb.Member {
 
 // initialRecord returns the record for a node that joins with r. A member that lost its data
 // directory keeps the role it has in before.
-func initialRecord(r Request, before *pb.Member) *pb.Member {
+func initialRecord(r JoinRequest, before *pb.Member) *pb.Member {
 	m := withRole(recordOf(r, true), before)
 	m.Key = nil // it belongs to the old directory
 	if before == nil || before.GetJoining() {

@@ -173,17 +173,9 @@ func (s *Server) readOne(r *pb.RangeRequest, at uint64) (*rangeAnswer, error) {
 		got.Value = fsm.Value{}
 	}
 	if got.Found {
-		answer.items, answer.Count = []fsm.KeyValue{foundAs(r.Key, got)}, 1
+		answer.items, answer.Count = []fsm.KeyValue{got.KeyValue}, 1
 	}
 	return answer, nil
-}
-
-// foundAs returns the version that a read of key has found.
-func foundAs(key []byte, r node.Read) fsm.KeyValue {
-	return fsm.KeyValue{
-		Key: string(key), Value: r.Value, Lease: r.Lease,
-		CreateRevision: r.CreateRevision, ModRevision: r.ModRevision, Version: r.Version,
-	}
 }
 
 // pageKeys is how many keys are read from the state at a time.

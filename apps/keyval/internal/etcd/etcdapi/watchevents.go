@@ -96,7 +96,7 @@ func (s *Server) versionBefore(e *fsm.Event) (was fsm.KeyValue, found bool) {
 	if was.ModRevision == e.ModRevision { // the same transaction had put it
 		key := []byte(e.Key)
 		before, err := s.node.GetAt(key, e.ModRevision-1)
-		return foundAs(key, before), err == nil && before.Found
+		return before.KeyValue, err == nil && before.Found
 	}
 	return was, true
 }
