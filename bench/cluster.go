@@ -96,7 +96,7 @@ func startWith(dir string, plugs app.Plugs, s setup, timing node.Timing) (_ *clu
 func (c *cluster) settle(ctx context.Context) error {
 	for _, m := range c.members {
 		err := poll(ctx, func() bool {
-			return m.Recorded() && m.Status().MinVersion >= command.Version && !m.Time().IsZero() && m.Status().CommitIndex >= c.leader().Status().CommitIndex
+			return m.Recorded() && m.Status().MinVersion >= command.Version && !m.State().Time().IsZero() && m.Status().CommitIndex >= c.leader().Status().CommitIndex
 		})
 		if err != nil {
 			return err

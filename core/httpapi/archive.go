@@ -103,7 +103,7 @@ func fromMillis(ms int64) time.Time {
 
 // Archives returns what this node knows about the cluster's archives, as in GET /status.
 func (h *Handler) Archives() (all []api.ArchiveStatus) {
-	for _, a := range h.node.Archives() {
+	for _, a := range h.node.State().Archives() {
 		s := api.ArchiveStatus{Started: fromMillis(a.GetStartedMs()), Archive: api.Archive{
 			Name: a.GetName(), KeepSeconds: a.GetKeepSeconds(), IntervalSeconds: a.GetIntervalSeconds(),
 			From: fromMillis(a.GetFromMs()), To: fromMillis(a.GetToMs()), LastGap: fromMillis(a.GetLastGapMs()), Error: a.GetError(),

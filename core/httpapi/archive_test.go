@@ -16,7 +16,6 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 )
 
-func (f *fakeNode) Archives() []*commandpb.Archive                 { return f.state.Archives() }
 func (f *fakeNode) LogBase(context.Context) (*fsm.Snapshot, error) { return f.state.Snapshot(), nil }
 
 // Committed serves a log with the entries 1 and 2, and waits after the second.

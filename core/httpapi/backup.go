@@ -29,7 +29,7 @@ func parseGetBackup(r *http.Request, arg string) (string, node.ReadOptions, erro
 // getBackup streams this node's whole state at one revision. The snapshot is pinned, so writes
 // continue meanwhile. If the backup fails midway, the connection is aborted.
 func (h *Handler) getBackup(w *response, r *http.Request, _ string, info readInfo) error {
-	return h.sendBackup(w, r, h.node.Snapshot(), info)
+	return h.sendBackup(w, r, h.node.State().Backup(), info)
 }
 
 // sendBackup streams a snapshot, and releases it.

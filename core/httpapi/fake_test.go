@@ -66,6 +66,12 @@ func (f *fakeNode) follow(leader *node.Peer) *fakeNode {
 func (f *fakeNode) ID() string   { return f.id }
 func (f *fakeNode) Term() uint64 { return 7 }
 
+func (f *fakeNode) State() *fsm.State {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.state
+}
+
 func (f *fakeNode) Leader() (node.Peer, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -99,16 +105,6 @@ func (f *fakeNode) Get(key []byte) node.Read {
 func (f *fakeNode) GetAt(key []byte, revision uint64) (node.Read, error) {
 	kv, found, err := f.state.GetAt(key, revision)
 	return node.Read{KeyValue: kv, Found: found, Revision: revision, Term: 7}, err
-}
-
-func (f *fakeNode) List(q fsm.Query) (fsm.Page, error) { return f.state.List(q) }
-
-func (f *fakeNode) Newest(q fsm.Query, before uint64) (fsm.Page, error) {
-	return f.state.Newest(q, before)
-}
-
-func (f *fakeNode) Count(r fsm.Range, revision uint64) (keys, at uint64, err error) {
-	return f.state.Count(r, revision)
 }
 
 func (f *fakeNode) Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error) {
@@ -175,14 +171,6 @@ func (f *fakeNode) changed(what string) error {
 
 func (f *fakeNode) MoveLeadership(_ context.Context, id string) (string, error) { return id, nil }
 
-func (f *fakeNode) Snapshot() *fsm.Snapshot { return f.state.Snapshot() }
-
-func (f *fakeNode) Time() time.Time                            { return f.state.Time() }
-func (f *fakeNode) SpanAt(t time.Time) (fsm.Span, error)       { return f.state.SpanAt(t) }
-func (f *fakeNode) Changes(q fsm.ChangeQuery) fsm.ChangePage   { return f.state.Changes(q) }
-func (f *fakeNode) Diff(q fsm.DiffQuery) (fsm.DiffPage, error) { return f.state.Diff(q) }
-func (f *fakeNode) DryRun(c *commandpb.Command) fsm.Result     { return f.state.DryRun(c) }
-
 func (n stateNode) Get(key []byte) node.Read {
 	kv, revision, found := n.state.Get(key)
 	return node.Read{KeyValue: kv, Found: found, Revision: revision, Term: 7}
@@ -208,8 +196,6 @@ func (f *fakeNode) proposed() int {
 }
 
 func (f *fakeNode) Access() *access.Rules { return f.state.Access() }
-
-func (f *fakeNode) Settings() *commandpb.Settings { return f.state.Settings() }
 
 func (f *fakeNode) Limits() fsm.Limits {
 	f.mu.Lock()
@@ -264,16 +250,10 @@ func (f *fakeNode) Remove(_ context.Context, id string, force bool) error {
 	return nil
 }
 
-func (f *fakeNode) Registry() node.Registry                      { return f.state }
-func (f *fakeNode) Scan(after uint64) (*fsm.Scan, uint64)        { return f.state.Scan(after) }
-func (f *fakeNode) Compacted() (oldest uint64, lossless uint32)  { return f.state.Compacted() }
-func (f *fakeNode) Oldest() uint64                               { return f.state.Oldest() }
-func (f *fakeNode) HiddenBefore() uint64                         { return f.state.HiddenBefore() }
-func (f *fakeNode) Look(c *commandpb.Command) fsm.Result         { return f.state.Look(c) }
-func (f *fakeNode) Upload() fsm.Upload                           { return f.state.Upload() }
-func (f *fakeNode) KeepRevision(revision uint64) (uint64, error) { return f.state.Keep(revision) }
-func (f *fakeNode) ReleaseRevision(revision uint64)              { f.state.Release(revision) }
-func (f *fakeNode) AllLeases() iter.Seq[node.Lease]              { return slices.Values(f.Leases()) }
+func (f *fakeNode) Registry() node.Registry                     { return f.state }
+func (f *fakeNode) Scan(after uint64) (*fsm.Scan, uint64)       { return f.state.Scan(after) }
+func (f *fakeNode) Compacted() (oldest uint64, lossless uint32) { return f.state.Compacted() }
+func (f *fakeNode) AllLeases() iter.Seq[node.Lease]             { return slices.Values(f.Leases()) }
 
 func (f *fakeNode) ReadIndexFor(ctx context.Context, _ string, _ uint64) (uint64, error) {
 	return f.ReadIndex(ctx)
@@ -290,10 +270,6 @@ func (*fakeNode) CheckLeader() error                { return nil }
 func (*fakeNode) Halted() error                     { return nil }
 func (*fakeNode) Congested() bool                   { return false }
 func (*fakeNode) Silent() []node.Silent             { return nil }
-func (*fakeNode) UploadLimit() uint64               { return 0 }
-func (*fakeNode) QuotaChosen() bool                 { return true }
-func (*fakeNode) Footprint() uint64                 { return 0 }
-func (*fakeNode) HeldBytes() uint64                 { return 0 }
 func (*fakeNode) DiscardHeld(context.Context) error { return nil }
 
 // serve runs a handler of n on a real server from NewServer.

@@ -108,12 +108,12 @@ const maxHistoryLead = time.Minute
 // spanAtTime resolves a time. Changes that a leader has dated in the future were made at some time
 // since the change before them, so it refuses those times.
 func (h *Handler) spanAtTime(t time.Time) (fsm.Span, error) {
-	span, err := h.node.SpanAt(t)
-	now, latest := h.opts.Now(), h.node.Time()
+	span, err := h.node.State().SpanAt(t)
+	now, latest := h.opts.Now(), h.node.State().Time()
 	if err != nil || latest.Sub(now) <= maxHistoryLead {
 		return span, err
 	}
-	if present, err := h.node.SpanAt(now); err == nil && (span.Last < present.First || present.First == h.node.Revision()) {
+	if present, err := h.node.State().SpanAt(now); err == nil && (span.Last < present.First || present.First == h.node.Revision()) {
 		return span, nil
 	}
 	return span, &failure{
@@ -259,7 +259,7 @@ func (h *Handler) admitPast(w *response, r *http.Request, q pastQuery) error {
 
 // checkHidden refuses a revision that a compaction hides from the sender.
 func (h *Handler) checkHidden(w *response, revision uint64) error {
-	return w.caller.Check(func(u *access.User) error { return fsm.CheckHidden(u, revision, h.node.HiddenBefore()) })
+	return w.caller.Check(func(u *access.User) error { return fsm.CheckHidden(u, revision, h.node.State().HiddenBefore()) })
 }
 
 // checkRecent is checkHidden for a read of the recent history, whose clients expect to hear of a compaction.
@@ -268,7 +268,7 @@ func (h *Handler) checkRecent(w *response, revision uint64) error {
 	if revision == 0 || h.checkHidden(w, revision) == nil {
 		return nil
 	}
-	return &fsm.CompactedError{Oldest: max(h.node.Oldest(), h.node.HiddenBefore())}
+	return &fsm.CompactedError{Oldest: max(h.node.State().Oldest(), h.node.State().HiddenBefore())}
 }
 
 // getHistory returns a page of changes.
@@ -329,7 +329,7 @@ func (h *Handler) changeQuery(q pastQuery) (query fsm.ChangeQuery, err error) {
 // can make a cursor, so a page that is too large is read again with a lower limit.
 func (h *Handler) changesThatFit(q fsm.ChangeQuery, keysOnly bool) (fsm.ChangePage, int) {
 	for {
-		page := h.node.Changes(q)
+		page := h.node.State().Changes(q)
 		n, size := fitting(page.Changes, func(c *fsm.Change) int {
 			return len(c.Key) + len(c.Author) + len(c.Message) + versionSize(c.Before, keysOnly) + versionSize(c.After, keysOnly)
 		})
@@ -456,7 +456,7 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 		}
 	}
 	if err == nil {
-		page, err = h.node.Diff(query)
+		page, err = h.node.State().Diff(query)
 	}
 	if gone, ok := errors.AsType[*fsm.CompactedError](err); ok && query.Past { // which survives compactions
 		return then, page, errRestoredMeanwhile(gone.Oldest)

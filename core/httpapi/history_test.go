@@ -172,21 +172,6 @@ func TestRevertWithoutMessageNamesItsTarget(t *testing.T) {
 	}
 }
 
-// crowdedNode has more keys than a revert can cover.
-type crowdedNode struct{ stateNode }
-
-func (crowdedNode) DryRun(*commandpb.Command) fsm.Result {
-	return fsm.Result{Err: fsm.ErrRevertTooLarge}
-}
-
-func TestOversizedRevertIsNotProposed(t *testing.T) {
-	run(t, New(crowdedNode{newStateNode()}, Options{}), []step{
-		{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`},
-		{"POST", "/revert?prefix=a", "", `{"to_revision":0}`, 413, api.CodeRevertTooLarge, ""},
-		{"GET", "/key/a", "", "", 200, `{"a":"1"}`, `"01"`},
-	})
-}
-
 func TestBadHistoryRequests(t *testing.T) {
 	withHistory(t, func(t *testing.T, h *Handler) {
 		cursor := allPages[api.History](t, h, "/history?key=a", 1)[0].Cursor

@@ -65,7 +65,7 @@ func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo
 		if l.atLeast != 0 && errors.As(err, new(*fsm.CompactedError)) && h.pageFromPeer(w, r, info, l) {
 			return nil
 		}
-	} else if page, err = h.node.Newest(l.Query, l.newestBefore); err == nil {
+	} else if page, err = h.node.State().Newest(l.Query, l.newestBefore); err == nil {
 		*body, _ = appendPage(*body, page, l.Query)
 	}
 	if err != nil {
@@ -188,7 +188,7 @@ func appendPage(b []byte, page fsm.Page, q fsm.Query) (text []byte, more bool) {
 }
 
 func (h *Handler) sendCount(w *response, info readInfo, q fsm.Query) error {
-	count, revision, err := h.node.Count(q.Range, q.Revision)
+	count, revision, err := h.node.State().Count(q.Range, q.Revision)
 	if err != nil {
 		return historyFailure(err)
 	}
@@ -295,11 +295,11 @@ func (f folders) folderOf(key string) string {
 // next folder.
 func (h *Handler) list(l listing) (page fsm.Page, err error) {
 	if l.delimiter == "" {
-		return h.node.List(l.Query)
+		return h.node.State().List(l.Query)
 	}
 	q := l.Query
 	for q.Limit = 1; ; q.Limit = min(max(2*q.Limit, 1), l.Limit) {
-		found, err := h.node.List(q)
+		found, err := h.node.State().List(q)
 		if err != nil {
 			return fsm.Page{}, err
 		}
@@ -346,7 +346,7 @@ func newKeptRevisions(n Node) *keptRevisions {
 // keep pins the revision of a page that is not the last, and returns it. Revision 0 means the
 // latest. It fails if the revision was compacted.
 func (k *keptRevisions) keep(revision uint64) (uint64, error) {
-	revision, err := k.node.KeepRevision(revision)
+	revision, err := k.node.State().Keep(revision)
 	if err == nil {
 		k.releaseAfter(revision, listingIdleTimeout)
 	}
@@ -371,7 +371,7 @@ func (k *keptRevisions) releaseAfter(revision uint64, d time.Duration) {
 		defer k.mu.Unlock()
 		if k.timers[revision] == end {
 			delete(k.timers, revision)
-			k.node.ReleaseRevision(revision)
+			k.node.State().Release(revision)
 		}
 	})
 	k.timers[revision] = end
@@ -383,7 +383,7 @@ func (k *keptRevisions) close() {
 	for revision, end := range k.timers {
 		end.Stop()
 		delete(k.timers, revision)
-		k.node.ReleaseRevision(revision)
+		k.node.State().Release(revision)
 	}
 }
 

@@ -253,35 +253,33 @@ func TestFolders(t *testing.T) {
 // busyNode has keys written while a listing is read, and a history of one revision.
 type busyNode struct {
 	keepingNode
-	writes *int
+	reads, writes *int
 }
 
-func (n busyNode) List(q fsm.Query) (fsm.Page, error) {
-	if *n.writes > 0 {
+func (n busyNode) State() *fsm.State {
+	if *n.reads++; *n.reads > 2 && *n.writes > 0 { // after the listing has its revision
 		*n.writes--
-		defer n.write("new")
+		n.write("new")
 	}
-	return n.keepingNode.List(q)
+	return n.keepingNode.State()
 }
 
 func TestFoldersWhileKeysAreWritten(t *testing.T) {
-	writes := 3
-	n := busyNode{newKeepingNode("n1"), &writes}
+	writes := 0
+	n := busyNode{newKeepingNode("n1"), new(int), &writes}
 	h := New(n, Options{})
 	defer h.Close()
 	send(h, "PUT", "/key/a/1", "", "")
 	n.write("old")
+	*n.reads, writes = 0, 3
 	want := strings.Fields("0 1 2 3 4 5 6 7 8 9 [a/]")
 	if got := listFolder(t, h, "prefix=&delimiter=/"); !slices.Equal(got, want) || writes != 0 {
 		t.Errorf("got %q, want %q; %d writes are left", got, want, writes)
 	}
 }
 
-// keepingNode keeps revisions, and has a history of one.
+// keepingNode has a history of one revision.
 type keepingNode struct{ stateNode }
-
-func (n keepingNode) KeepRevision(revision uint64) (uint64, error) { return n.state.Keep(revision) }
-func (n keepingNode) ReleaseRevision(revision uint64)              { n.state.Release(revision) }
 
 func newKeepingNode(id string) keepingNode {
 	n, one := keepingNode{stateNode{newFake(id)}}, uint64(1)

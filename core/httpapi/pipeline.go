@@ -113,7 +113,7 @@ type proposal struct {
 	local func() error
 
 	// look evaluates command on any node, if it changes nothing.
-	look func(c *commandpb.Command) fsm.Result
+	look func(s *fsm.State, c *commandpb.Command) fsm.Result
 	// check refuses command on the leader, if it would be expensive to refuse when it is applied.
 	check func(c *commandpb.Command) error
 	// admit refuses command on the leader, for reasons that the state machine cannot know.
@@ -184,7 +184,7 @@ func (h *Handler) commit(w *response, r *http.Request, body []byte, p proposal) 
 			return err
 		}
 		if txn := p.command.GetTxn(); txn != nil && command.ReadsOnly(txn) {
-			p.look = h.node.Look
+			p.look = (*fsm.State).Look
 		}
 		if p.look != nil {
 			w.readOnly = true
@@ -224,7 +224,7 @@ func (h *Handler) evaluate(w *response, r *http.Request, p proposal) error {
 	if err != nil {
 		return err
 	}
-	result := p.look(command.As(&commandpb.Command{Op: p.command.Op}, u.ID()))
+	result := p.look(h.node.State(), command.As(&commandpb.Command{Op: p.command.Op}, u.ID()))
 	return h.sendResult(w, nil, result, p.reply)
 }
 

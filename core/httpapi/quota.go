@@ -52,7 +52,7 @@ func (h *Handler) parseGetUsage(r *http.Request, _ string) (a usageArgs, o node.
 
 func (h *Handler) getUsage(w *response, r *http.Request, a usageArgs, info readInfo) error {
 	h.setStateHeaders(w, info)
-	report := h.node.Usage(fsm.UsageQuery{Prefix: a.prefix, Now: h.opts.Now()})
+	report := h.node.State().Usage(fsm.UsageQuery{Prefix: a.prefix, Now: h.opts.Now()})
 	visible, err := w.caller.VisibleRanges(r.Context())
 	if err != nil {
 		return err
@@ -99,7 +99,7 @@ func (h *Handler) visibleQuotas(w *response, r *http.Request, prefix string) ([]
 		return nil, err
 	}
 	all, manages := []api.Quota{}, w.caller.Meets(access.NeedsSettings) == nil
-	quotas, used := h.node.Quotas()
+	quotas, used := h.node.State().Quotas()
 	for i, q := range quotas {
 		if (prefix == "" || q.Prefix == prefix) && (manages || visible(fsm.Prefix(q.Prefix))) {
 			limits := api.QuotaLimits{MaxBytes: uint64(q.MaxBytes), MaxKeys: uint64(q.MaxKeys)}

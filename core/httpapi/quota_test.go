@@ -10,13 +10,8 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
 )
-
-func (f *fakeNode) Usage(q fsm.UsageQuery) fsm.UsageReport { return f.state.Usage(q) }
-func (f *fakeNode) Quotas() ([]fsm.Quota, []fsm.Usage)     { return f.state.Quotas() }
-func (f *fakeNode) Reserve() fsm.Reserve                   { return f.state.Reserve() }
 
 func TestQuotas(t *testing.T) {
 	h := New(newStateNode(), Options{})

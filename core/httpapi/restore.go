@@ -57,7 +57,7 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 	c := command.StageBackup(p.id, p.offset, body)
 	c.GetStageBackup().Exact = p.exact
 	return proposal{command: c, reply: h.sendWritten, admit: func(ctx context.Context) error {
-		if p.offset > h.node.Upload().Size {
+		if p.offset > h.node.State().Upload().Size {
 			return nil // the state machine rejects a part that leaves a gap
 		}
 		size := p.offset + uint64(len(body)) // the backup expands to at least as much
@@ -71,7 +71,7 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 
 // quotaYieldsTo reports whether an upload of the given size exceeds the quota, but is accepted anyway.
 func (h *Handler) quotaYieldsTo(size uint64) bool {
-	return size <= h.node.UploadLimit() && size > h.node.Status().QuotaBytes
+	return size <= h.node.State().UploadLimit() && size > h.node.Status().QuotaBytes
 }
 
 // accessRestoreTimeout is the least timeout of a restore that replaces the access rules. That may revoke the
@@ -130,7 +130,7 @@ func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) 
 	if _, err := h.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
 		return nil, readFailure(err)
 	}
-	u := h.node.Upload()
+	u := h.node.State().Upload()
 	if c.GetId() == u.Restored { // a retry, which changes nothing
 		return nil, nil
 	}
@@ -162,7 +162,7 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes && !h.quotaYieldsTo(req.Size) {
 		return refusedCommand(fsm.ErrFull)
 	}
-	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), h.node.HeldBytes())
+	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), h.node.State().HeldBytes())
 	if err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ func (h *Handler) makeRoom(ctx context.Context, members []memberMemory, size, ex
 	if warnings, err = h.checkMemory(members, size, expanded, 0); err == nil {
 		return warnings, nil
 	}
-	if warnings, err = h.checkMemory(members, size, expanded, h.node.HeldBytes()); err != nil {
+	if warnings, err = h.checkMemory(members, size, expanded, h.node.State().HeldBytes()); err != nil {
 		return warnings, err
 	}
 	err = h.node.DiscardHeld(ctx)
@@ -218,7 +218,7 @@ func (h *Handler) makeRoom(ctx context.Context, members []memberMemory, size, ex
 // checkMemory returns an error if a member cannot restore a backup of the given sizes, and a warning for
 // each member whose limit is unknown. It ignores the given part of the present state.
 func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored uint64) (warnings []string, err error) {
-	state := max(h.node.Footprint(), ignored) - ignored
+	state := max(h.node.State().Footprint(), ignored) - ignored
 	for _, m := range members {
 		needed, alone, twice := footprint.ForRestore(state, size, expanded), footprint.ForRestore(0, size, expanded), ""
 		if m.volatile {

@@ -18,13 +18,6 @@ import (
 // derivedQuotaNode has the limits of its state.
 type derivedQuotaNode struct{ restoringNode }
 
-func (n derivedQuotaNode) Upload() fsm.Upload              { return n.state.Upload() }
-func (n derivedQuotaNode) Footprint() uint64               { return n.state.Footprint() }
-func (n derivedQuotaNode) UploadLimit() uint64             { return n.state.UploadLimit() }
-func (n derivedQuotaNode) QuotaChosen() bool               { return n.state.QuotaChosen() }
-func (derivedQuotaNode) HeldBytes() uint64                 { return 0 }
-func (derivedQuotaNode) DiscardHeld(context.Context) error { return nil }
-
 func (n derivedQuotaNode) Status() node.Status {
 	return node.Status{QuotaBytes: n.state.Settings().GetQuotaBytes(), StateBytes: n.state.Size()}
 }
@@ -47,10 +40,19 @@ func TestOnlyExplicitQuotaLimitsUpload(t *testing.T) {
 	}
 }
 
-// restoredBefore takes a restore of the upload 1 for a retry, which needs no parts.
-type restoredBefore struct{ Node }
-
-func (restoredBefore) Upload() fsm.Upload { return fsm.Upload{Restored: 1} }
+// restoredBefore returns a state that takes a restore of the upload 1 for a retry, which needs no parts.
+func restoredBefore(t *testing.T) *fsm.State {
+	t.Helper()
+	n := restoringNode{newStateNode()}
+	h := New(n, Options{})
+	defer h.Close()
+	backup := call(h, "GET", "/backup", "").Body.String()
+	call(h, "PUT", "/restore/1?offset=0", backup)
+	if w := call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup))); w.Code != http.StatusOK {
+		t.Fatalf("the first restore: %d %s", w.Code, w.Body)
+	}
+	return n.State()
+}
 
 func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 	for access, want := range map[bool]int{false: http.StatusGatewayTimeout, true: http.StatusOK} {
@@ -62,7 +64,8 @@ func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 				}
 				return fsm.Result{}, nil
 			}
-			h := New(restoredBefore{n}, Options{})
+			n.state = restoredBefore(t)
+			h := New(n, Options{})
 			defer h.Close()
 			if w := call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":1,"access":%t}`, access)); w.Code != want {
 				t.Errorf("access=%t: got %d %s, want %d", access, w.Code, w.Body, want)

@@ -24,14 +24,14 @@ type quotaPlan struct {
 
 // planQuota prepares [Handler.correctQuota] for a restore that is about to be proposed.
 func (h *Handler) planQuota(id uint64, backup fsm.Description) {
-	h.restores.quota.Store(&quotaPlan{id, backup, h.node.Status().QuotaBytes, h.node.QuotaChosen()})
+	h.restores.quota.Store(&quotaPlan{id, backup, h.node.Status().QuotaBytes, h.node.State().QuotaChosen()})
 }
 
 // correctQuota sets the quota to [fsm.Description.QuotaAfter] once the upload id is restored. It is safe to
 // repeat. Its error tells the operator what to do.
 func (h *Handler) correctQuota(id uint64) error {
 	p := h.restores.quota.Load()
-	if p == nil || p.id != id || h.node.QuotaChosen() {
+	if p == nil || p.id != id || h.node.State().QuotaChosen() {
 		return nil
 	}
 	now := h.node.Status()

@@ -73,8 +73,8 @@ func TestQuotaAfterRestore(t *testing.T) {
 		}
 		for range 2 { // the answer may be lost
 			w := send(h, "POST", "/restore/1", "", fmt.Sprintf(`{"size":%d,"exact":%t}`, len(test.backup), test.exact))
-			if got := n.Status().QuotaBytes; w.Code != http.StatusOK || got != test.want || n.QuotaChosen() != test.wantChosen {
-				t.Errorf("%s: got %s, the quota %d and chosen %t, want %d and %t", test.name, w.Body, got, n.QuotaChosen(), test.want, test.wantChosen)
+			if got := n.Status().QuotaBytes; w.Code != http.StatusOK || got != test.want || n.State().QuotaChosen() != test.wantChosen {
+				t.Errorf("%s: got %s, the quota %d and chosen %t, want %d and %t", test.name, w.Body, got, n.State().QuotaChosen(), test.want, test.wantChosen)
 			}
 		}
 	}

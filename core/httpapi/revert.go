@@ -67,7 +67,7 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		},
 	}
 	if req.DryRun {
-		p.look = h.node.DryRun
+		p.look = (*fsm.State).DryRun
 	}
 	return p, nil
 }
@@ -75,7 +75,7 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 // checkRevert refuses a revert of too many keys, because every member would block its requests while
 // it counts them. Other errors are left to the state machine, which recognizes a retry first.
 func (h *Handler) checkRevert(c *commandpb.Command) error {
-	if err := h.node.DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) {
+	if err := h.node.State().DryRun(c).Err; errors.Is(err, fsm.ErrRevertTooLarge) {
 		return refusedCommand(err)
 	}
 	return nil
@@ -102,7 +102,7 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 	if err := h.catchUp(w, r); err != nil {
 		return span, err
 	}
-	if now := h.opts.Now(); t.After(now) && t.After(h.node.Time()) {
+	if now := h.opts.Now(); t.After(now) && t.After(h.node.State().Time()) {
 		return span, badRequest(api.CodeFutureTime, "cannot revert to %s, which is in the future: this node's time is %s; nothing was changed",
 			t.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}

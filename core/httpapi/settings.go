@@ -68,8 +68,8 @@ func copySettings(to, from any) {
 
 // settings returns all settings, so that a client can write them all back.
 func (h *Handler) settings() (s api.Settings) {
-	all := proto.CloneOf(h.node.Settings())
-	all.ReservePercent = new(h.node.Reserve().Percent) // the default depends on the keys
+	all := proto.CloneOf(h.node.State().Settings())
+	all.ReservePercent = new(h.node.State().Reserve().Percent) // the default depends on the keys
 	copySettings(&s, all)
 	return s
 }
@@ -110,7 +110,7 @@ func (h *Handler) getEncryption(w *response, _ *http.Request, _ string) error {
 
 func (h *Handler) sendEncryption(w *response) error {
 	resp := api.Encryption{Step: api.EncryptionOff, Goal: api.EncryptionOff, Members: []api.EncryptedMember{}}
-	now, changes := h.node.Encryption(), h.node.EncryptionChanges()
+	now, changes := h.node.State().Encryption(), h.node.EncryptionChanges()
 	resp.Step, resp.Goal, resp.Change = EncryptionSteps[now.Step], EncryptionSteps[now.Goal], now.Changes
 	for _, id := range slices.Sorted(maps.Keys(changes)) {
 		resp.Members = append(resp.Members, api.EncryptedMember{ID: id, Done: changes[id] == now.Changes})
@@ -139,7 +139,7 @@ func (h *Handler) putEncryption(w *response, _ *http.Request, _ string, body []b
 			if err := h.checkChangeable(); err != nil {
 				return nil, err
 			}
-			if needsAllMembers(h.node.Encryption().Step, commandpb.Encryption(goal)) {
+			if needsAllMembers(h.node.State().Encryption().Step, commandpb.Encryption(goal)) {
 				if err := h.checkMembersChangeable(ctx, w); err != nil {
 					return nil, err
 				}

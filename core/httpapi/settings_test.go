@@ -12,7 +12,6 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/fsm"
 )
 
 // A change applies from the next request on, and changing the setting that a problem names solves
@@ -63,8 +62,6 @@ func TestMalformedSettings(t *testing.T) {
 		t.Errorf("the settings were %s, and are %s", before, after)
 	}
 }
-
-func (f *fakeNode) Encryption() fsm.Encryption { return f.state.Encryption() }
 
 func (f *fakeNode) EncryptionChanges() map[string]uint64 {
 	changes := map[string]uint64{}

@@ -220,15 +220,10 @@ func TestKeyValueJSON(t *testing.T) {
 	}
 }
 
-// lookingNode evaluates read-only transactions.
-type lookingNode struct{ stateNode }
-
-func (n lookingNode) Look(c *commandpb.Command) fsm.Result { return n.state.Look(c) }
-
 // A read-only transaction needs no log entry, and any node serves it.
 func TestReadOnlyTxn(t *testing.T) {
 	n := newStateNode()
-	h := New(lookingNode{n}, Options{})
+	h := New(n, Options{})
 	run(t, h, []step{{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`}})
 	written := len(n.proposals)
 	n.leader = &node.Peer{ID: "n2", HTTPAddr: "127.0.0.1:1"} // unreachable

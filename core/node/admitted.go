@@ -55,7 +55,7 @@ func (n *Node) hasAdmission() bool {
 	own := func(m *pb.Member) bool { // a third party may have requested the join without the incarnation
 		return m.GetId() == n.cfg.ID && (m.GetIncarnation() == n.cfg.Incarnation || m.GetIncarnation() == 0)
 	}
-	applied, _ := n.state().Index()
+	applied, _ := n.State().Index()
 	if own(n.record(n.cfg.ID)) {
 		return true
 	}

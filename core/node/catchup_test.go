@@ -291,7 +291,7 @@ func TestMemberThatIsBehindIsNotReady(t *testing.T) {
 				t.Fatal(r.Err, err)
 			}
 		}
-		enforced, _ := c.leader.state().Index()
+		enforced, _ := c.leader.State().Index()
 		c.slow.MarkCatchUp(enforced)
 		c.await("readiness", func() bool { return problems() == "" })
 		c.rate.Store(2 << 10)

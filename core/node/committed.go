@@ -8,7 +8,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	pb "github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node/internal/purge"
 )
@@ -88,14 +87,14 @@ func readCommitted(log *fixedLog, index uint64, maxBytes int) (c Committed, err 
 // can see an entry with a restore half applied.
 func (n *Node) betweenEntries(read func(*fsm.State)) bool {
 	applied := n.applied()
-	state := n.state()
+	state := n.State()
 	read(state)
 	index, _ := state.Index()
 	return index == applied.index && state.Successor() == nil
 }
 
 // LogBase pins a state to which the later entries of [Node.Committed] can be applied. Unlike
-// [Node.Snapshot], it includes the upload of a restore in progress. The caller must release it.
+// [fsm.State.Backup], it includes the upload of a restore in progress. The caller must release it.
 func (n *Node) LogBase(ctx context.Context) (*fsm.Snapshot, error) {
 	var base *fsm.Snapshot
 	err := n.awaitState(ctx, func(*fsm.State) bool {
@@ -107,6 +106,3 @@ func (n *Node) LogBase(ctx context.Context) (*fsm.Snapshot, error) {
 	})
 	return base, err
 }
-
-// Archives returns the reports about archives, as [fsm.State.Archives] does.
-func (n *Node) Archives() []*pb.Archive { return n.state().Archives() }

@@ -94,7 +94,7 @@ func TestLogBaseIncludesUpload(t *testing.T) {
 		if _, err := base.WriteTo(&file); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := fsm.Restore(&file); err != nil || got.Summary() != n.state().Summary() {
+		if got, err := fsm.Restore(&file); err != nil || got.Summary() != n.State().Summary() {
 			t.Errorf("the base differs from the state, or is invalid: %v", err)
 		}
 	})

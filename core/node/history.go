@@ -30,14 +30,8 @@ func HistoryCapacity(memory, stateBytes uint64) uint64 {
 	return usable - min(usable, stateBytes)
 }
 
-// CompactedAsEtcd is [fsm.State.CompactedAsEtcd] for this node's state.
-func (n *Node) CompactedAsEtcd(revision uint64) bool { return n.state().CompactedAsEtcd(revision) }
-
-// HiddenBefore is [fsm.State.HiddenBefore].
-func (n *Node) HiddenBefore() uint64 { return n.state().HiddenBefore() }
-
 // clockCorrection returns what to add to this node's clock to date an entry.
-func (n *Node) clockCorrection() time.Duration { return n.raft.ClockCorrection(n.Time) }
+func (n *Node) clockCorrection() time.Duration { return n.raft.ClockCorrection(n.State().Time) }
 
 // historyNeedsTime reports whether the leader of a quiet cluster must propose an entry for the sake
 // of its time. The history begins with the first one: the state before the first write would
@@ -119,20 +113,17 @@ func announcesCompactor(state *fsm.State, after uint64) bool {
 	return false
 }
 
-// HeldBytes is [fsm.State.HeldBytes] for this node's state.
-func (n *Node) HeldBytes() uint64 { return n.state().HeldBytes() }
-
 // DiscardHeld makes all members discard the history that only the hold keeps, to make room for a restore.
 // The hold itself continues. Only the leader can do that.
 func (n *Node) DiscardHeld(ctx context.Context) error {
-	held := n.HeldBytes()
+	held := n.State().HeldBytes()
 	if held == 0 {
 		return nil
 	}
-	if err := n.propose(ctx, command.ReleaseHistoryHold(n.state().HistoryLimits().Renewed)); err != nil {
+	if err := n.propose(ctx, command.ReleaseHistoryHold(n.State().HistoryLimits().Renewed)); err != nil {
 		return err
 	}
-	if n.HeldBytes() > held/2 {
+	if n.State().HeldBytes() > held/2 {
 		return fmt.Errorf("%w: a compaction has just renewed the hold on the history", ErrBusy)
 	}
 	return n.propose(ctx, command.RenewHistoryHold())

@@ -106,7 +106,7 @@ func TestProposeOnAFollowerNamesTheLeader(t *testing.T) {
 		})
 		_, err := nodes[1].Propose(t.Context(), command.Noop())
 		var not *NotLeaderError
-		if !errors.As(err, &not) || not.Leader != (Peer{"n0", "raft-n0", "http-n0"}) {
+		if !errors.As(err, &not) || not.Leader != (Peer{ID: "n0", RaftAddr: "raft-n0", HTTPAddr: "http-n0"}) {
 			t.Errorf("got %v, want a NotLeaderError that names n0", err)
 		}
 	})
@@ -195,12 +195,12 @@ func TestUnreadableEntryStopsTheNode(t *testing.T) {
 		if fails := n.failures(); len(fails) != 1 || !errors.Is(fails[0], command.ErrUnknownVersion) {
 			t.Errorf("OnFail was told %v, want %v once", fails, command.ErrUnknownVersion)
 		}
-		before, _ := n.state().Index()
+		before, _ := n.State().Index()
 		_, err := n.Propose(t.Context(), command.Write(command.Put([]byte("k"), []byte("after"))))
 		if !errors.Is(err, ErrUnknownOutcome) {
 			t.Errorf("a write after it: got %v, want %v", err, ErrUnknownOutcome)
 		}
-		if after, _ := n.state().Index(); after != before || n.Get([]byte("k")).Value.String() != "v" {
+		if after, _ := n.State().Index(); after != before || n.Get([]byte("k")).Value.String() != "v" {
 			t.Errorf("applied up to %d after the node had failed at %d", after, before)
 		}
 		if _, err := n.replica.Snapshot(); err == nil {

@@ -35,7 +35,7 @@ func (l Lease) IsListedFor(u *access.User, lookUp func(id uint64) (Lease, []stri
 
 // Leases returns all leases, in the order of their grants.
 func (n *Node) Leases() []Lease {
-	all := n.state().Leases()
+	all := n.State().Leases()
 	leases := make([]Lease, len(all))
 	for i, l := range all {
 		leases[i] = withRemaining(n.replica.leases, l)
@@ -46,7 +46,7 @@ func (n *Node) Leases() []Lease {
 // AllLeases is like [Node.Leases], but needs no memory for each lease; see [fsm.State.AllLeases].
 func (n *Node) AllLeases() iter.Seq[Lease] {
 	return func(yield func(Lease) bool) {
-		for l := range n.state().AllLeases() {
+		for l := range n.State().AllLeases() {
 			if !yield(withRemaining(n.replica.leases, l)) {
 				return
 			}
@@ -56,7 +56,7 @@ func (n *Node) AllLeases() iter.Seq[Lease] {
 
 // Lease returns a lease and its attached keys, or [fsm.ErrNoLease].
 func (n *Node) Lease(id uint64) (l Lease, keys []string, err error) {
-	lease, keys, err := n.state().Lease(id)
+	lease, keys, err := n.State().Lease(id)
 	if err != nil {
 		return Lease{}, nil, err
 	}
@@ -65,7 +65,7 @@ func (n *Node) Lease(id uint64) (l Lease, keys []string, err error) {
 
 // FindLease returns a lease, if it exists, without its attached keys, which may be many.
 func (n *Node) FindLease(id uint64) (l Lease, found bool) {
-	lease, found := n.state().FindLease(id)
+	lease, found := n.State().FindLease(id)
 	if !found {
 		return Lease{}, false
 	}

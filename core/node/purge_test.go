@@ -25,7 +25,7 @@ func (net *network) purge(key string) uint64 {
 	if err != nil || result.Err != nil {
 		net.t.Fatalf("purge: %v, %v", err, result.Err)
 	}
-	return leader.state().Purged()
+	return leader.State().Purged()
 }
 
 func (net *network) awaitPurged(n *testNode, index uint64) {

@@ -336,7 +336,7 @@ func TestReportsOfLeaders(t *testing.T) {
 		n := net.found()
 		net.put(n, "k", "v")
 		synctest.Wait() // a write is answered before its batch counts as applied
-		applied, term := n.state().Index()
+		applied, term := n.State().Index()
 		counts := func(told commitReport) bool {
 			n.reports.awaited, n.reports.newest = commitReport{}, commitReport{}
 			n.noteCommit(told)
@@ -414,7 +414,7 @@ func TestReadIndexForAFollower(t *testing.T) {
 			}
 		}
 		net.put(leader, "k", "v")
-		index, _ := leader.state().Index()
+		index, _ := leader.State().Index()
 		term := leader.Term()
 		net.isolate(leader) // which cannot reach any member now
 		for _, tt := range []struct {

@@ -125,7 +125,7 @@ func (r *replays) unlock() { <-r.slot }
 
 // replay applies the rest of the log to a copy of the state. The caller must hold n.replays.slot.
 func (n *Node) replay(ctx context.Context) (*fsm.State, error) {
-	live := n.state()
+	live := n.State()
 	base := live.Snapshot()
 	defer base.Release()
 	from := base.Summary()

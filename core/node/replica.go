@@ -263,7 +263,7 @@ func (n *Node) sweep() {
 		}
 		for more := true; more; {
 			began := time.Now()
-			more = n.state().Sweep()
+			more = n.State().Sweep()
 			if !tick.Sleep(n.ctx, time.Since(began)) {
 				return
 			}

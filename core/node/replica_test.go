@@ -51,8 +51,8 @@ func TestFirstSettingIsExplicit(t *testing.T) {
 		net.cluster(1)
 		leader := net.leader()
 		_, err := leader.Propose(t.Context(), command.Configure(&pb.Settings{MaxValueBytes: new(uint64(1 << 20))}))
-		if err != nil || leader.HasDefault("max_value_bytes") {
-			t.Errorf("got %v, and the setting is explicit: %v", err, !leader.HasDefault("max_value_bytes"))
+		if err != nil || leader.State().HasDefault("max_value_bytes") {
+			t.Errorf("got %v, and the setting is explicit: %v", err, !leader.State().HasDefault("max_value_bytes"))
 		}
 	})
 }

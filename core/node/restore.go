@@ -16,18 +16,6 @@ import (
 // uploadTimeout is how long the parts of a backup are kept after the last one has arrived.
 const uploadTimeout = 5 * time.Minute
 
-// Upload is [fsm.State.Upload] for this node's state.
-func (n *Node) Upload() fsm.Upload { return n.state().Upload() }
-
-// UploadLimit is [fsm.State.UploadLimit] for this node's state.
-func (n *Node) UploadLimit() uint64 { return n.state().UploadLimit() }
-
-// QuotaChosen is [fsm.State.QuotaChosen] for this node's state.
-func (n *Node) QuotaChosen() bool { return n.state().QuotaChosen() }
-
-// Footprint is [fsm.State.Footprint] for this node's state.
-func (n *Node) Footprint() uint64 { return n.state().Footprint() }
-
 // uploadKeeper discards an upload that its client has abandoned. It lasts for one leadership: a new
 // leader gives an upload its full time again.
 type uploadKeeper struct {

@@ -18,10 +18,10 @@ func TestAbandonedUploadExpires(t *testing.T) {
 			}
 			time.Sleep(uploadTimeout - time.Minute)
 		}
-		before, _ := leader.state().Index()
+		before, _ := leader.State().Index()
 		time.Sleep(2 * time.Minute)
-		if after, _ := leader.state().Index(); leader.Upload().Size != 0 || after == before {
-			t.Errorf("got the upload %+v at index %d, want none after an entry that follows %d", leader.Upload(), after, before)
+		if after, _ := leader.State().Index(); leader.State().Upload().Size != 0 || after == before {
+			t.Errorf("got the upload %+v at index %d, want none after an entry that follows %d", leader.State().Upload(), after, before)
 		}
 	})
 }

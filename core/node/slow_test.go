@@ -128,7 +128,7 @@ func TestAgeOnALateLink(t *testing.T) {
 
 // lockState holds the lock of a node's state, as a large entry does while it is applied.
 func lockState(n *testNode) (unlock func()) {
-	mu := reflect.ValueOf(n.state()).Elem().FieldByName("mu").Addr()
+	mu := reflect.ValueOf(n.State()).Elem().FieldByName("mu").Addr()
 	lock := reflect.NewAt(mu.Type().Elem(), mu.UnsafePointer()).Interface().(sync.Locker)
 	lock.Lock()
 	return lock.Unlock

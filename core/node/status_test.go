@@ -85,7 +85,7 @@ func TestDivergence(t *testing.T) {
 
 		awaitAll := func() {
 			for _, n := range nodes {
-				net.await("all entries on "+n.ID(), func() bool { return n.state().Revision() == net.leader().state().Revision() })
+				net.await("all entries on "+n.ID(), func() bool { return n.State().Revision() == net.leader().State().Revision() })
 			}
 		}
 
@@ -101,14 +101,14 @@ func TestDivergence(t *testing.T) {
 			}
 		}
 
-		state := wrong.state()
+		state := wrong.State()
 		index, term := state.Index()
 		state.Apply(index, term, []*pb.Command{command.Write(command.Put([]byte("stray"), nil))})
 		write(checkpointEvery)
-		newest, _ := net.leader().state().Index()
+		newest, _ := net.leader().State().Index()
 		for _, n := range nodes {
 			net.await("all entries on "+n.ID(), func() bool {
-				applied, _ := n.state().Index()
+				applied, _ := n.State().Index()
 				return applied >= newest
 			})
 		}

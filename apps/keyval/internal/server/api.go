@@ -29,7 +29,7 @@ func (s *server) ping(ctx context.Context, member node.Peer) error {
 // serveAPI opens the gate. On shutdown, the node first transfers leadership and forwards writes to
 // the new leader. Only then does it stop accepting requests and drain those in flight.
 func (s *server) serveAPI(ctx context.Context) error {
-	s.space = space.NewMonitor(s.node)
+	s.space = space.NewMonitor(func() space.State { return s.node.State() })
 	s.disk.measure(s.id.Dir)
 	o := httpapi.Options{
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,

@@ -78,14 +78,14 @@ func (s *server) configure(ctx context.Context) error {
 // compactedReadable is [api.Diagnostics.CompactedReadable].
 func (s *server) compactedReadable() bool {
 	hide := setting.Named("hide_compacted")
-	return s.node.Access().Enforced() && s.node.HasDefault(hide.Name) &&
-		s.node.Settings().GetJournalBytes() > 0 && (s.cfg.EtcdLayout || s.node.Status().HistoryLimits.Held)
+	return s.node.Access().Enforced() && s.node.State().HasDefault(hide.Name) &&
+		s.node.State().Settings().GetJournalBytes() > 0 && (s.cfg.EtcdLayout || s.node.Status().HistoryLimits.Held)
 }
 
 // compareSettings warns about configured settings that differ from the cluster's.
 func (s *server) compareSettings() {
-	has := s.node.Settings()
-	if keep := s.cfg.KeepRevisions; keep > 0 && !s.node.HasDefault("history_revisions") {
+	has := s.node.State().Settings()
+	if keep := s.cfg.KeepRevisions; keep > 0 && !s.node.State().HasDefault("history_revisions") {
 		s.log.Warn("the cluster's setting history_revisions limits the history with every write, before the five minutes that etcd would leave: raise it with keyval settings",
 			"cluster", has.GetHistoryRevisions(), "retention", keep)
 	}
@@ -203,9 +203,9 @@ func (k flagKeeper) compactByAge(ctx context.Context, age time.Duration) {
 		for time.Since(samples[0].at) >= age && len(samples) > 1 {
 			due, samples = samples[0].revision, samples[1:]
 		}
-		upTo, done := due, k.node.HiddenBefore()
-		if settings, now := k.node.Settings(), k.node.Revision(); settings.GetHideCompacted() == 0 {
-			upTo, done = min(due, now-min(now, settings.GetHistoryRevisions())), k.node.Oldest()
+		upTo, done := due, k.node.State().HiddenBefore()
+		if settings, now := k.node.State().Settings(), k.node.Revision(); settings.GetHideCompacted() == 0 {
+			upTo, done = min(due, now-min(now, settings.GetHistoryRevisions())), k.node.State().Oldest()
 		}
 		if !k.leads() || upTo <= done {
 			continue

@@ -78,12 +78,12 @@ func TestRetentionLeavesFiveMinutes(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(every)
-			if kept := k.node.Revision() - k.node.Oldest(); kept < min(i+1, perInterval) || kept > 2*perInterval+3 {
+			if kept := k.node.Revision() - k.node.State().Oldest(); kept < min(i+1, perInterval) || kept > 2*perInterval+3 {
 				t.Fatalf("after %d writes, %d revisions are left, want those of five to ten minutes", i+1, kept)
 			}
 		}
 		time.Sleep(40 * time.Minute) // longer than a hold lasts by itself
-		if kept, held := k.node.Revision()-k.node.Oldest(), k.node.Status().HistoryLimits.Held; kept != keep || !held {
+		if kept, held := k.node.Revision()-k.node.State().Oldest(), k.node.Status().HistoryLimits.Held; kept != keep || !held {
 			t.Errorf("when idle: got %d revisions, held: %t, want %d that are held", kept, held, keep)
 		}
 	})
@@ -108,7 +108,7 @@ func TestPeriodicRetentionHidesOldValues(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(step.wait)
-			if oldest, hidden := k.node.Oldest(), k.node.HiddenBefore(); oldest != step.oldest || hidden != step.oldest {
+			if oldest, hidden := k.node.State().Oldest(), k.node.State().HiddenBefore(); oldest != step.oldest || hidden != step.oldest {
 				t.Errorf("step %d: the history begins at %d and is hidden before %d, want %d", i, oldest, hidden, step.oldest)
 			}
 		}
@@ -124,14 +124,14 @@ func TestPeriodicRetentionLeavesUsualHistory(t *testing.T) {
 		if err := k.propose(t.Context(), command.RenewHistoryHold()); err != nil {
 			t.Fatal(err)
 		}
-		for range k.node.Settings().GetHistoryRevisions()/extra + 1 {
+		for range k.node.State().Settings().GetHistoryRevisions()/extra + 1 {
 			if _, err := k.node.ProposeAll(t.Context(), puts); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, want := range []uint64{0, extra} {
-			if time.Sleep(age * 3 / 4); k.node.Oldest() != want {
-				t.Errorf("the history begins at %d, want %d", k.node.Oldest(), want)
+			if time.Sleep(age * 3 / 4); k.node.State().Oldest() != want {
+				t.Errorf("the history begins at %d, want %d", k.node.State().Oldest(), want)
 			}
 		}
 	})

@@ -194,7 +194,7 @@ func (s *Server) hashAt(ctx context.Context, revision uint64, empty bool) (hash 
 		return 0, 0, nil
 	}
 	for q := (fsm.Query{Revision: revision, Limit: pageKeys}); ; {
-		page, err := s.node.List(q)
+		page, err := s.node.State().List(q)
 		if err != nil {
 			return 0, 0, err
 		}

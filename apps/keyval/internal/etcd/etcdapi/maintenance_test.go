@@ -56,7 +56,7 @@ func TestHashKV(t *testing.T) {
 		t.Errorf("6 states have the hashes %v", at)
 	}
 	must[any](t)(n.Compact(t.Context(), &pb.CompactionRequest{Revision: last - 1}))
-	await(t, "the other has compacted, too", func() bool { return nodes[1].Oldest() == n.Oldest() })
+	await(t, "the other has compacted, too", func() bool { return nodes[1].State().Oldest() == n.State().Oldest() })
 	for hash, revision := range at {
 		if revision < last-1 {
 			_, err := n.HashKV(t.Context(), &pb.HashKVRequest{Revision: revision})

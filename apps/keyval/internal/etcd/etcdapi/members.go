@@ -71,7 +71,7 @@ func (s *Server) members(ctx context.Context) (all []*pb.Member) {
 // withSchemeInUse corrects client URLs in a cluster that keyval secure has switched to TLS, whose
 // members keep their flags.
 func (s *Server) withSchemeInUse(urls string) string {
-	if e := s.node.Encryption(); e.Authority != "" && e.Step == commandpb.Encryption_ENCRYPTION_REQUIRED {
+	if e := s.node.State().Encryption(); e.Authority != "" && e.Step == commandpb.Encryption_ENCRYPTION_REQUIRED {
 		return strings.ReplaceAll(urls, "http://", "https://")
 	}
 	return urls

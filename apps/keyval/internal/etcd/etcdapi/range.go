@@ -135,7 +135,7 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeA
 	case len(r.RangeEnd) == 0 && !filters(r) && !r.CountOnly:
 		return s.readOne(r, at)
 	case r.CountOnly:
-		n, now, err := s.node.Count(keys, at)
+		n, now, err := s.node.State().Count(keys, at)
 		if r.Revision > 0 {
 			now = s.node.Revision()
 		}
@@ -148,7 +148,7 @@ func (s *Server) read(r *pb.RangeRequest, keys fsm.Range, count uint64) (*rangeA
 	if !more {
 		count = uint64(len(items))
 	} else if count == 0 {
-		if count, _, err = s.node.Count(keys, at); err != nil {
+		if count, _, err = s.node.State().Count(keys, at); err != nil {
 			return nil, err
 		}
 	}
@@ -193,7 +193,7 @@ func (s *Server) list(r *pb.RangeRequest, keys fsm.Range, at uint64) (items []fs
 		if q.Limit = pageKeys; limit > 0 {
 			q.Limit = int(min(pageKeys, limit-listed))
 		}
-		page, err := s.node.List(q)
+		page, err := s.node.State().List(q)
 		if err != nil {
 			return nil, false, 0, err
 		}

@@ -45,9 +45,6 @@ type Node interface {
 	httpapi.Node
 
 	FindLease(id uint64) (l node.Lease, found bool)
-	HasDefault(setting string) bool
-	CompactedAsEtcd(revision uint64) bool
-	View() *fsm.View
 
 	Replayed() bool
 	StoredStatus(ctx context.Context) (node.Status, error)

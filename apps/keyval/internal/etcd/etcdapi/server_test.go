@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -264,49 +265,76 @@ func TestExplicitValueLimitIsNotRaised(t *testing.T) {
 	}
 }
 
-// alwaysCompacted is a node whose every read fails because its revision was compacted.
-type alwaysCompacted struct {
+// compactingNode has more keys than a page, and a history of one revision. While busy returns true, it
+// compacts the newest revision before each use of its state, so a read fails at its second page.
+type compactingNode struct {
 	Node
-	onList func()
+	state *fsm.State
+	busy  func() bool
 }
 
-func (n alwaysCompacted) List(fsm.Query) (fsm.Page, error) {
-	n.onList()
-	return fsm.Page{}, &fsm.CompactedError{}
+func newCompactingServer(t *testing.T, busy func() bool) (context.Context, *Server) {
+	t.Helper()
+	base := startNodes(t, 1)[0]
+	puts := make([]*commandpb.Mutation, pageKeys+1)
+	for i := range puts {
+		puts[i] = command.Put(fmt.Append(nil, i), nil)
+	}
+	n := compactingNode{base.Node, fsm.New(), busy}
+	n.apply(command.Configure(&commandpb.Settings{HistoryRevisions: new(uint64(1))}), command.Write(puts...))
+	return withCaller(t.Context(), base.server.anonymous), &Server{service: base.server.service, Config: base.server.Config, node: n}
+}
+
+func (n compactingNode) apply(commands ...*commandpb.Command) {
+	for _, c := range commands {
+		index, _ := n.state.Index()
+		n.state.Apply(index+1, 1, []*commandpb.Command{c})
+	}
+}
+
+func (n compactingNode) State() *fsm.State {
+	if write := command.Write(command.Put([]byte("a"), nil)); n.busy() {
+		n.apply(write, write, write)
+	}
+	return n.state
 }
 
 // Revisions up to 0 mean the newest, which a compaction cannot take away.
 func TestReadsOfNewestRevisionAreRetried(t *testing.T) {
-	n := startNodes(t, 1)[0]
-	put(t, n, "a", "1")
-	ctx, s := withCaller(t.Context(), n.server.anonymous), &Server{service: n.server.service, Config: n.server.Config}
-	once := alwaysCompacted{n.Node, func() { s.node = n.Node }}
+	const compactions = 10 // more than one attempt can meet
+	uses := 0
+	ctx, s := newCompactingServer(t, func() bool {
+		uses++
+		return uses <= compactions
+	})
 	for _, revision := range []int64{0, -1} {
-		s.node = once
-		if _, err := s.serveRange(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision}); err != nil {
-			t.Errorf("Range at %d: %v", revision, err)
+		uses = 0
+		if _, err := s.serveRange(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision}); err != nil || uses <= compactions {
+			t.Errorf("Range at %d: got %v after %d uses of the state", revision, err, uses)
 		}
-		s.node = once
-		if _, err := s.HashKV(ctx, &pb.HashKVRequest{Revision: revision}); err != nil {
-			t.Errorf("HashKV at %d: %v", revision, err)
+		uses = 0
+		if _, err := s.HashKV(ctx, &pb.HashKVRequest{Revision: revision}); err != nil || uses <= compactions {
+			t.Errorf("HashKV at %d: got %v after %d uses of the state", revision, err, uses)
 		}
 	}
 }
 
 // A range that keeps running into compaction stops retrying once its client has disconnected.
 func TestRangeStopsRetryingWhenCanceled(t *testing.T) {
-	n := startNodes(t, 1)[0]
-	ctx, leave := context.WithCancel(withCaller(t.Context(), n.server.anonymous))
-	times := 0
-	s := &Server{service: n.server.service, Config: n.server.Config, node: alwaysCompacted{n.Node, func() {
-		if times++; times == 3 {
+	var leave context.CancelFunc
+	uses := 0
+	ctx, s := newCompactingServer(t, func() bool {
+		if uses++; uses == 10 {
 			leave()
 		}
-		if times > 3 {
+		if uses == 20 {
 			t.Fatal("Range kept reading after it was canceled")
 		}
-	}}}
-	if _, err := s.serveRange(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}); err == nil {
-		t.Error("Range succeeded, want an error")
+		return true
+	})
+	ctx, leave = context.WithCancel(ctx)
+	defer leave()
+	if _, err := s.serveRange(ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Serializable: true}); err == nil || uses < 10 {
+		t.Errorf("got %v after %d uses of the state, want an error once it is canceled", err, uses)
 	}
 }

@@ -171,7 +171,7 @@ func (s *Server) currentView(ctx context.Context) (*fsm.View, error) {
 
 // authorizedView returns the node's state if the caller may save it, by rules that are at least as new.
 func (s *Server) authorizedView(ctx context.Context) (*fsm.View, error) {
-	view := s.node.View()
+	view := s.node.State().View()
 	err := callerIn(ctx).Check(access.NeedsBackup.Check)
 	if errors.Is(s.node.CheckAccessCurrent(), node.ErrTooStale) {
 		err = errRulesOutdated

@@ -80,7 +80,7 @@ func (s *Server) runLocally(ctx context.Context, c *commandpb.Command) (fsm.Resu
 	if err != nil {
 		return fsm.Result{}, err
 	}
-	r := s.node.Look(command.As(c, u.ID()))
+	r := s.node.State().Look(command.As(c, u.ID()))
 	return r, r.Err
 }
 

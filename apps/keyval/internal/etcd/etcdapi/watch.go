@@ -272,7 +272,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) error {
 		return err
 	}
 	if r.StartRevision > 0 && r.StartRevision < ws.s.compacted() {
-		return ws.cancel(w, &fsm.CompactedError{Oldest: ws.s.node.Oldest()})
+		return ws.cancel(w, &fsm.CompactedError{Oldest: ws.s.node.State().Oldest()})
 	}
 	ws.schedule(0, w.Watch)
 	return nil

@@ -170,7 +170,7 @@ func TestWatchReportsPrevKVAtStartOfHistory(t *testing.T) {
 			return []*commandpb.Command{command.Configure(&commandpb.Settings{HistoryRevisions: new(uint64(1))})}
 		},
 		"restore": func(n *virtualNode) []*commandpb.Command {
-			snapshot := n.Snapshot()
+			snapshot := n.State().Backup()
 			defer snapshot.Release()
 			size := must[int64](t)(snapshot.WriteTo(&backup))
 			return []*commandpb.Command{command.StageBackup(1, 0, backup.Bytes()), command.RestoreBackup(1, uint64(size), false)}

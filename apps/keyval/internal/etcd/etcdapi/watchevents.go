@@ -105,7 +105,7 @@ func (s *Server) versionBefore(e *fsm.Event) (was fsm.KeyValue, found bool) {
 // them for every event. etcd lacks them at the revision that a client has compacted to, and
 // Kubernetes' tests rely on that. Anywhere else, an event without them stalls Kubernetes' watch.
 func (s *Server) hasPrevious(revision uint64) bool {
-	return !s.node.CompactedAsEtcd(revision - 1)
+	return !s.node.State().CompactedAsEtcd(revision - 1)
 }
 
 // deliver sends the next changes to the watch that has waited longest.

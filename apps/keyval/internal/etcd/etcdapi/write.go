@@ -98,7 +98,7 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 			return nil, fsm.ErrFutureRevision
 		}
 	case r.Revision <= min(2, s.compacted()): // the state machine rejects the others, and renews the hold
-		return nil, &fsm.CompactedError{Oldest: s.node.Oldest()}
+		return nil, &fsm.CompactedError{Oldest: s.node.State().Oldest()}
 	}
 	result, err := s.propose(ctx, compactCommand(r.Revision))
 	if err != nil {
@@ -156,7 +156,7 @@ func (s *Server) allowLarger(ctx context.Context, c *commandpb.Command) bool {
 	if n <= initialValue || n > maxRequest {
 		return false
 	}
-	if s.node.Limits().Value != initialValue || !s.node.HasDefault(setting) {
+	if s.node.Limits().Value != initialValue || !s.node.State().HasDefault(setting) {
 		return n <= s.node.Limits().Value // another request may have raised it
 	}
 	// The state machine decides, because an administrator's change may be in flight.

@@ -35,8 +35,8 @@ const (
 	reportEvery = 2 * time.Second
 )
 
-// Node is what a monitor needs from its node.
-type Node interface {
+// State is what a monitor needs from an [fsm.State].
+type State interface {
 	Usage(q fsm.UsageQuery) fsm.UsageReport
 	Quotas() ([]fsm.Quota, []fsm.Usage)
 	Reserve() fsm.Reserve
@@ -44,22 +44,22 @@ type Node interface {
 
 // A Monitor examines the state of a node. It is safe for concurrent use.
 type Monitor struct {
-	node Node
+	state func() State
 
 	mu     sync.Mutex
 	at     time.Time
 	report fsm.UsageReport
 }
 
-// NewMonitor returns a monitor of n.
-func NewMonitor(n Node) *Monitor { return &Monitor{node: n} }
+// NewMonitor returns a monitor of the state that current returns, which a restore replaces.
+func NewMonitor(current func() State) *Monitor { return &Monitor{state: current} }
 
 // Report returns the usage of the main prefixes, at most two seconds old. The caller must not change it.
 func (m *Monitor) Report() fsm.UsageReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.at) >= reportEvery {
-		m.report = m.node.Usage(fsm.UsageQuery{Now: time.Now()})
+		m.report = m.state().Usage(fsm.UsageQuery{Now: time.Now()})
 		m.at = time.Now()
 	}
 	return m.report
@@ -80,13 +80,13 @@ type Outlook struct {
 
 // Outlook returns the outlook of a state with the given size and quota, which may be 0 for none.
 func (m *Monitor) Outlook(size, quota uint64) (o Outlook) {
-	quotas, used := m.node.Quotas()
+	quotas, used := m.state().Quotas()
 	o.Warnings = fullPrefixes(quotas, used)
 	if quota == 0 || float64(size) < forecastFrom*float64(quota) {
 		return o
 	}
 	free, exhausted := float64(quota-min(size, quota)), make(map[string]bool)
-	for _, s := range m.node.Reserve().Shares {
+	for _, s := range m.state().Reserve().Shares {
 		if s.Exhausted && len(exhausted) < maxFull {
 			exhausted[s.Prefix] = true
 			w := warning(api.PrefixFull, s.Prefix, "has filled its share of the cluster's quota of %s, and cannot grow", sizeText(float64(quota)))

@@ -88,7 +88,7 @@ func TestOutlook(t *testing.T) {
 			},
 		},
 	} {
-		o := NewMonitor(tt.node).Outlook(tt.size*mib, 1000*mib)
+		o := NewMonitor(func() State { return tt.node }).Outlook(tt.size*mib, 1000*mib)
 		var got []string
 		for _, w := range o.Warnings {
 			got = append(got, fmt.Sprintf("%s: %s", w.Kind, w))

@@ -23,8 +23,8 @@ func (a *Addon) source(o *httpapi.Options) metrics.Source {
 }
 
 func (a *Addon) settingsInEffect() *commandpb.Settings {
-	settings := a.Node.Settings()
-	settings.ReservePercent = new(a.Node.Reserve().Percent) // the default depends on the keys
+	settings := a.Node.State().Settings()
+	settings.ReservePercent = new(a.Node.State().Reserve().Percent) // the default depends on the keys
 	return settings
 }
 

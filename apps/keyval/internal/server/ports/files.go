@@ -174,7 +174,7 @@ func (m *member) holderOf(leaf *x509.Certificate) (id string, ok bool) {
 		return "", false
 	case !named:
 		return describe(leaf), true
-	case peer.Cluster != "" && peer.Cluster != m.id.Cluster, m.node.WasRemoved(peer.Incarnation):
+	case peer.Cluster != "" && peer.Cluster != m.id.Cluster, m.node.State().Removed(peer.Incarnation):
 		return "", false
 	}
 	return peer.ID, true

@@ -126,7 +126,7 @@ const checkTimeout = 2 * time.Second
 
 // CheckMembers asks each other member for a tunnel. One that does not answer passes.
 func (p *peerPort) CheckMembers() error {
-	if e := p.s.node.Encryption(); e.Step != plain || e.Goal != plain {
+	if e := p.s.node.State().Encryption(); e.Step != plain || e.Goal != plain {
 		return errors.New("the cluster is changing its encryption: wait until keyval secure has finished")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
@@ -181,7 +181,7 @@ func (s securable) Changeable() error {
 	if err := s.steps.Changeable(); err != nil {
 		return err
 	}
-	if e := s.node.Encryption(); !s.port.InUse() || e.Step != plain || e.Goal != plain {
+	if e := s.node.State().Encryption(); !s.port.InUse() || e.Step != plain || e.Goal != plain {
 		return nil
 	}
 	if s.node.Access().Enforced() {

@@ -47,7 +47,7 @@ func ReplaceLostCA(dir string) error {
 // recordNewCA records the CA of a single node that has replaced its cluster's. That revokes the join
 // tokens.
 func (c *clusterCA) recordNewCA(ctx context.Context) error {
-	if e := c.node.Encryption(); e.Step != required || c.folder.Trusts(e.Authority) {
+	if e := c.node.State().Encryption(); e.Step != required || c.folder.Trusts(e.Authority) {
 		return nil
 	}
 	own, err := c.folder.Authority()

@@ -74,7 +74,7 @@ func (c *clusterCA) bindKey(ctx context.Context, m node.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, membership.RequestTimeout)
 	defer cancel()
 	record, _ := c.node.Registry().Member(m.ID)
-	current := c.node.Encryption().Authority
+	current := c.node.State().Encryption().Authority
 	var leaf *x509.Certificate
 	switch {
 	case m.ID == c.id.ID: // a node that is alone may have lost its key, and made another

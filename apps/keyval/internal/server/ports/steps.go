@@ -151,7 +151,7 @@ func (s *steps) follow(ctx context.Context) {
 
 // observe returns the current state.
 func (s *steps) observe() state {
-	c := s.node.Encryption()
+	c := s.node.State().Encryption()
 	now := state{step: s.step(), done: s.progress, leads: s.leads(), cluster: c, allDone: true, enforced: s.node.Access().Enforced()}
 	for _, change := range s.node.EncryptionChanges() {
 		now.allDone = now.allDone && change == c.Changes

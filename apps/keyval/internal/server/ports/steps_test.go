@@ -156,7 +156,7 @@ func (n *loneNode) reach(goal pb.Encryption, after func(action)) {
 func (n *loneNode) checkAt(goal pb.Encryption) {
 	n.t.Helper()
 	m := n.mode()
-	if m.raftPort().step != goal || m.httpPort().step != goal || n.node.Encryption().Step != goal {
+	if m.raftPort().step != goal || m.httpPort().step != goal || n.node.State().Encryption().Step != goal {
 		n.t.Fatalf("got %+v, want the step %v", n.steps.observe(), goal)
 	}
 	if got, want := n.node.Access().Enforced(), goal == required; got != want {
@@ -233,7 +233,7 @@ func TestLoneFounderWithSharedSecretRequiresLogin(t *testing.T) {
 		if !n.ca.folder.Trusts(token.Authority) {
 			n.t.Error("the CA is not the one that the secret names")
 		}
-		if got := n.node.Encryption().Step; got != required {
+		if got := n.node.State().Encryption().Step; got != required {
 			n.t.Errorf("the first request would see the step %v, want %v", got, required)
 		}
 	})
@@ -301,9 +301,9 @@ func TestLeaderWithoutCAKeyReturnsToPlaintext(t *testing.T) {
 		n.must(os.Remove(filepath.Join(string(n.ca.folder), "ca.key")))
 		n.stop()
 		n.start(false)
-		before := n.node.Encryption().Authority
+		before := n.node.State().Encryption().Authority
 		n.reach(accepted, nil)
-		if n.node.Encryption().Authority != before {
+		if n.node.State().Encryption().Authority != before {
 			n.t.Error("the CA was replaced on the way back")
 		}
 		n.reach(required, nil) // with a new CA

@@ -360,7 +360,7 @@ func (m *machine) state() recording.Node {
 	if term, candidate := disk.vote(); term == s.Term {
 		n.Vote = candidate
 	}
-	page, err := p.node.List(fsm.Query{Limit: keysShown})
+	page, err := p.node.State().List(fsm.Query{Limit: keysShown})
 	if err == nil {
 		for _, kv := range page.Items {
 			n.Keys = append(n.Keys, recording.KeyValue{Key: shorten(kv.Key, maxKeyShown), Value: shorten(kv.Value.String(), maxValueShown)})
