@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/recipes"
 )
 
@@ -90,16 +91,25 @@ func TestDisconnectedNodeIsAlone(t *testing.T) {
 			c := NewCluster(t, 3)
 			i := (c.Leader() + offset) % 3
 			put(t, c.ClientOf(i), "1") // it now has a connection to the leader
+			put(t, c.Client(), "1")
 			c.Reconnect(i)
 			c.Disconnect(i)
 			if c.Leader() == i {
 				t.Fatal("the disconnected node leads")
 			}
+			if err := c.Client().AddUser(t.Context(), api.NewUser{Name: "shop"}); err != nil { // it cannot be sent twice
+				t.Error(err)
+			}
 			put(t, c.Client(), "2")
+			own, err := client.New(c.Addrs(), client.Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer own.Close()
 			has(t, c.ClientOf(i), "1")
 			isAlone := func() {
 				t.Helper()
-				if _, err := c.Client().Status(t.Context(), c.Addrs()[i]); err == nil {
+				if _, err := own.Status(t.Context(), c.Addrs()[i]); err == nil {
 					t.Error("the node answers over the network")
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)

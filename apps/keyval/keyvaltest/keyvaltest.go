@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"slices"
 	"testing"
 	"time"
@@ -78,8 +79,9 @@ func NewCluster(t testing.TB, n int) *Cluster {
 			Dir: t.TempDir(), ID: id, HTTPAddr: reserve(t), RaftAddr: reserve(t), Expect: n, Logger: logger(t, &c.level).With("member", id),
 		}})
 	}
+	transport := &http.Transport{DialContext: c.dial, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
 	var err error
-	if c.client, err = client.New(c.Addrs(), client.Options{}); err != nil {
+	if c.client, err = client.New(c.Addrs(), client.Options{Transport: transport}); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.close)
@@ -89,6 +91,16 @@ func NewCluster(t testing.TB, n int) *Cluster {
 	}
 	c.awaitReady()
 	return c
+}
+
+// dial fails at once for a disconnected node. Its port would accept the connection and then close it, which
+// leaves the outcome of a write unknown.
+func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	var via *cable.Cable
+	if i := slices.IndexFunc(c.members, func(m *member) bool { return m.config.HTTPAddr == addr }); i >= 0 {
+		via = &c.members[i].cable
+	}
+	return via.Dial(ctx, new(net.Dialer).DialContext, network, addr)
 }
 
 // reserve returns an address that stays free for a node, also while that is stopped.
