@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -28,6 +29,8 @@ func TestFindCluster(t *testing.T) {
 		unnamed  fact = func(_ *testing.T, w *world) { w.m.self.NodeID = w.m.cfg.DefaultID }
 		hasty    fact = func(_ *testing.T, w *world) { w.m.cfg.ListenTime = 0 }
 		nonvoter fact = func(_ *testing.T, w *world) { w.m.cfg.Nonvoter = true }
+		wiped    fact = func(_ *testing.T, w *world) { w.wiped = true }
+		removed  fact = func(_ *testing.T, w *world) { w.removed = true }
 		member   fact = func(t *testing.T, w *world) {
 			must(t, errors.Join(w.m.self.Dir.SetCluster("old"), w.m.self.Dir.SetMember(true)))
 		}
@@ -40,6 +43,9 @@ func TestFindCluster(t *testing.T) {
 			self.Store, self.Snapshots = memoryStore{raft.NewInmemStore()}, new(node.MemorySnapshots)
 		}
 	}
+	recovered := func(t *testing.T, w *world) {
+		must(t, errors.Join(w.m.self.Dir.SetCluster("own"), datadir.Recovery{ClusterID: "own"}.Write(w.m.self.Dir)))
+	}
 	rejoins := func(cluster string) fact {
 		return func(_ *testing.T, w *world) { w.m.cfg.Record.Rejoining, w.m.cfg.Record.ClusterID = true, cluster }
 	}
@@ -50,7 +56,11 @@ func TestFindCluster(t *testing.T) {
 		"data":                          {[]fact{dataOf("old"), seeds, led}, "restarts in old"},
 		"data of no cluster":            {[]fact{dataOf("")}, "its marker names no cluster"},
 		"another cluster at -join":      {[]fact{dataOf("own"), seeds, led}, "belongs to cluster own and -join"},
-		"one without a leader":          {[]fact{dataOf("own"), seeds}, "restarts in own"},
+		"a wiped node at -join":         {[]fact{dataOf("own"), seeds, led, wiped}, "restarts in own"},
+		"a rival":                       {[]fact{dataOf("own"), seeds, removed, recovered}, "were both recovered"},
+		"only the other was recovered":  {[]fact{dataOf("own"), seeds, removed}, "restarts in own"},
+		"only this one was recovered":   {[]fact{dataOf("own"), seeds, recovered}, "restarts in own"},
+		"a cluster without a leader":    {[]fact{dataOf("own"), seeds}, "restarts in own"},
 		"the recorded cluster":          {[]fact{rejoins("old"), seeds, led}, "joins old"},
 		"not the recorded cluster":      {[]fact{rejoins("own"), seeds, led}, "waits"},
 		"a member's data is lost":       {[]fact{member, seeds, led}, "joins old"},

@@ -37,6 +37,8 @@ type world struct {
 
 	theirs     api.Cluster // of the other node, which is unreachable if this has no id
 	needsLogin bool
+	removed    bool // the other node says that this one was removed
+	wiped      bool // the other node warns that it is
 	calls      bool // the other node claims this one while it listens
 
 	mu          sync.Mutex
@@ -89,10 +91,15 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 		rec.Header().Set("Content-Type", api.ProblemType)
 		rec.WriteHeader(http.StatusUnauthorized)
 		body = api.Problem{Code: "unauthorized"}
+	case w.removed && r.URL.Path == "/join":
+		rec.Header().Set("Content-Type", api.ProblemType)
+		rec.Header().Set(api.HeaderCluster, w.theirs.ClusterID)
+		rec.WriteHeader(http.StatusForbidden)
+		body = api.Problem{Code: "removed"}
 	case w.theirs.ClusterID == "":
 		return nil, errors.New("connection refused")
 	case r.URL.Path == "/status":
-		s := api.Status{ClusterID: w.theirs.ClusterID, Revision: skippedRevisions}
+		s := api.Status{ClusterID: w.theirs.ClusterID, Revision: skippedRevisions, Usage: &api.Usage{WarningDetails: []api.Warning{{Wiped: w.wiped}}}}
 		if s.Node.ID = "b"; w.theirs.Leader != "" {
 			s.Leader = &api.Node{ID: w.theirs.Leader}
 		}
@@ -148,6 +155,8 @@ func (w *world) ListenForPeers() error                                   { retur
 func (w *world) EnsureCertificate(context.Context, ports.Identity) error { return nil }
 func (w *world) Fail(err error)                                          { w.locked(func() { w.failed = err }) }
 func (w *world) CloseStore()                                             { w.locked(func() { w.storeClosed = true }) }
+
+func (w *world) Record() node.JoinRequest { return node.JoinRequest{ClusterID: w.m.self.ClusterID} }
 
 func (w *world) failure() (err error) {
 	w.locked(func() { err = w.failed })
