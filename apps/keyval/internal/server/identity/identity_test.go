@@ -154,7 +154,8 @@ func (w *world) URL() string                                             { retur
 func (w *world) ListenForPeers() error                                   { return nil }
 func (w *world) EnsureCertificate(context.Context, ports.Identity) error { return nil }
 func (w *world) Fail(err error)                                          { w.locked(func() { w.failed = err }) }
-func (w *world) CloseStore()                                             { w.locked(func() { w.storeClosed = true }) }
+
+func (w *world) CloseStore() { w.locked(func() { w.storeClosed = true }) }
 
 func (w *world) Record() node.JoinRequest { return node.JoinRequest{ClusterID: w.m.self.ClusterID} }
 

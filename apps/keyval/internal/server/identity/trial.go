@@ -26,6 +26,7 @@ import (
 // covers machines that boot together. Later, they are more likely left over from a cluster that was replaced.
 const trialPeriod = 10 * time.Minute
 
+// The files of a trial, in the data directory.
 const (
 	trialName     = "founded"   // holds the trial
 	ContestedName = "contested" // keeps a node from serving the cluster that it should not have founded
