@@ -27,7 +27,7 @@ type failingOver struct {
 	*fakeNode
 	successor   *fakeNode
 	next        *node.Peer
-	options     Options
+	options     testOptions
 	justElected bool
 	sameTerm    bool         // the leader changes without a sign
 	lookups     atomic.Int32 // of the leader
@@ -81,7 +81,7 @@ func sendBeforeServing(t *testing.T, h *Handler, requests string, halfClosed boo
 	t.Helper()
 	s := httptest.NewUnstartedServer(nil)
 	s.Listener, s.Config = Listener(s.Listener), NewServer(h, h.opts)
-	t.Cleanup(h.Close)
+	t.Cleanup(h.stop)
 	t.Cleanup(s.Close)
 	var in responses
 	if address := s.Listener.Addr().String(); halfClosed {
@@ -155,7 +155,7 @@ func TestAbandonedWriteIsNotSentToNextLeader(t *testing.T) {
 				return fsm.Result{}, node.ErrNoLeader
 			}
 			n.sameTerm = true
-			n.follow(at("n1", serve(t, old, Options{})))
+			n.follow(at("n1", serve(t, old, testOptions{})))
 		}, []string{deleteRequest}, []int{503}},
 		"this node is deposed": {func(_ *testing.T, n *failingOver) {
 			n.propose = n.losing(&node.NotLeaderError{Leader: *n.next})
@@ -179,13 +179,13 @@ func TestAbandonedWriteIsNotSentToNextLeader(t *testing.T) {
 				t.Run(fmt.Sprintf("%s/%d/left=%t", name, i, left), func(t *testing.T) {
 					t.Parallel()
 					n := &failingOver{fakeNode: newFake("n2"), successor: newFake("n3")}
-					n.next = at("n3", serve(t, n.successor, Options{}))
+					n.next = at("n3", serve(t, n.successor, testOptions{}))
 					c.setup(t, n)
 					var pause time.Duration
 					if n.justElected {
 						pause = 50 * time.Millisecond // the kernel measures it
 					}
-					in := sendBeforeServing(t, New(n, n.options), request, left, pause)
+					in := sendBeforeServing(t, newHandler(n, n.options), request, left, pause)
 					var got []int
 					for range c.left {
 						got = append(got, statusOf(t, in))
@@ -214,15 +214,15 @@ func TestAbandonedWriteThatMayCommit(t *testing.T) {
 	for _, request := range []string{deleteRequest, streamOf("/key/a")} {
 		n := &failingOver{fakeNode: newFake("n2")}
 		n.propose = n.losing(node.ErrUnknownOutcome)
-		if got := statusOf(t, sendBeforeServing(t, New(n, Options{}), request, true, 0)); got != http.StatusGatewayTimeout {
+		if got := statusOf(t, sendBeforeServing(t, newHandler(n, testOptions{}), request, true, 0)); got != http.StatusGatewayTimeout {
 			t.Errorf("%q: got %d, want 504", request, got)
 		}
 	}
 }
 
 func TestHalfClosedReadWaitsForNextLeader(t *testing.T) {
-	n := &failingOver{fakeNode: newFake("n2").follow(nil), next: at("n3", serve(t, newFake("n3"), Options{}))}
-	if got := statusOf(t, sendBeforeServing(t, New(n, Options{}), "GET /keys?consistency=leader HTTP/1.1\nHost: x\n\n", true, 0)); got != http.StatusOK {
+	n := &failingOver{fakeNode: newFake("n2").follow(nil), next: at("n3", serve(t, newFake("n3"), testOptions{}))}
+	if got := statusOf(t, sendBeforeServing(t, newHandler(n, testOptions{}), "GET /keys?consistency=leader HTTP/1.1\nHost: x\n\n", true, 0)); got != http.StatusOK {
 		t.Errorf("got %d, want 200", got)
 	}
 }
@@ -275,8 +275,8 @@ func TestDeparture(t *testing.T) {
 		"an unknown connection, which ended": {ended: true, wanted: true},
 	} {
 		n := &electingNode{fakeNode: newFake("n2"), elected: make(chan struct{})}
-		h, watched := New(n, Options{}), &watchedSocket{Conn: c.conn}
-		t.Cleanup(h.Close)
+		h, watched := newHandler(n, testOptions{}), &watchedSocket{Conn: c.conn}
+		t.Cleanup(h.stop)
 		ctx, cancel := context.WithCancel(t.Context())
 		t.Cleanup(cancel)
 		if c.ended {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 type longestWrite struct {
@@ -25,8 +26,8 @@ func (w *longestWrite) Write(b []byte) (int, error) {
 
 func TestLargeTransactionIsAnsweredInPieces(t *testing.T) {
 	const keys = 8
-	h, value := New(newStateNode(), Options{}), strings.Repeat("v", largeBody)
-	defer h.Close()
+	h, value := newHandler(newStateNode(), testOptions{}), strings.Repeat("v", largeBody)
+	defer h.stop()
 	for i := range keys {
 		call(h, "PUT", fmt.Sprint("/key/big/", i), value)
 	}
@@ -52,7 +53,7 @@ func TestLargeAnswersOnStreamsTakeTurns(t *testing.T) {
 		admitted := make(chan func(), 3)
 		admit := func(kv fsm.KeyValue) {
 			result := newRecorder()
-			w := &response{ResponseWriter: result, stream: new(Caller)}
+			w := &response{ResponseWriter: result, stream: new(service.Caller)}
 			_ = m.admitAnswer(w, nil, &fsm.Result{Steps: []fsm.StepResult{{Steps: []fsm.StepResult{{Items: []fsm.KeyValue{kv}}}}}})
 			m.finish(w)
 			admitted <- result.release

@@ -107,8 +107,8 @@ func TestRefusalsRevealNothing(t *testing.T) {
 
 func TestUnauthorizedNamesLogin(t *testing.T) {
 	s := newSecured(t)
-	h := New(s.stateNode, Options{})
-	defer h.Close()
+	h := newHandler(s.stateNode, testOptions{})
+	defer h.stop()
 	for _, tt := range []struct{ scheme, host, want string }{
 		{"https", "node0:11000", "keyval login https://node0:11000,"},
 		{"https", "$(reboot)", "keyval login URL,"},
@@ -126,8 +126,8 @@ func TestPasswordGuessesAreThrottled(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "right")
 	synctest.Test(t, func(t *testing.T) {
-		h := New(s.stateNode, Options{Credentials: credentials.NewChecker(credentials.Config{Rules: s.Access})})
-		defer h.Close()
+		h := newHandler(s.stateNode, testOptions{Credentials: credentials.NewChecker(credentials.Config{Rules: s.Access})})
+		defer h.stop()
 		try := func(password string) *httptest.ResponseRecorder {
 			return send(h, "GET", "/login", basic("anna", password), "")
 		}
@@ -163,8 +163,8 @@ func TestCertificateUser(t *testing.T) {
 	o.CertificateUser = func(r *http.Request) (string, bool) {
 		return r.Header.Get("Name"), r.Header["Name"] != nil && r.Header["Untrusted"] == nil
 	}
-	h := New(s.stateNode, o)
-	defer h.Close()
+	h := newHandler(s.stateNode, o)
+	defer h.stop()
 	for headers, status := range map[string]int{
 		"Name: anna": 200, "Name: ben": 403, "Name: carl": 401, "": 401, "Name: anna\n" + s.bearer["ben"]: 403,
 		"Name: anna\nUntrusted: yes": 401,
@@ -482,8 +482,8 @@ func TestWhoMayMakeEachCall(t *testing.T) {
 
 // A method that the table of permissions lacks denies all clients. That must not first be noticed in a secured cluster.
 func TestEachMethodHasARequirement(t *testing.T) {
-	h := New(newStateNode(), Options{})
-	defer h.Close()
+	h := newHandler(newStateNode(), testOptions{})
+	defer h.stop()
 	methods := 0
 	for path, res := range h.routes.named() {
 		for _, verb := range []string{"GET", "PUT", "POST", "PATCH", "DELETE"} {

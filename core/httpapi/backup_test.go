@@ -50,8 +50,8 @@ func (n restoringNode) Access() *access.Rules {
 
 func TestBackupAndRestore(t *testing.T) {
 	n := restoringNode{newStateNode()}
-	h := New(n, Options{})
-	defer h.Close()
+	h := newHandler(n, testOptions{})
+	defer h.stop()
 	ask := func(method, target, body string, want int) string {
 		t.Helper()
 		w := send(h, method, target, "", body)
@@ -100,8 +100,8 @@ func TestBackupAndRestore(t *testing.T) {
 
 // A client must not mistake a partial backup for a complete one.
 func TestInterruptedBackup(t *testing.T) {
-	h := New(newStateNode(), Options{})
-	defer h.Close()
+	h := newHandler(newStateNode(), testOptions{})
+	defer h.stop()
 	defer func() {
 		if recover() != http.ErrAbortHandler { //nolint:errorlint // net/http compares it so
 			t.Error("the connection goes on")
@@ -158,8 +158,8 @@ func TestReadOfRevisionTheClusterLacks(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				n := newFake("n1")
 				n.barrier = behind(failures)
-				h := New(n, Options{})
-				defer h.Close()
+				h := newHandler(n, testOptions{})
+				defer h.stop()
 				w := send(h, http.MethodGet, c.target, c.header, "")
 				p := wantProblem(t, w.Code, w.Header(), w.Body.String(), c.status, c.code)
 				if p.NewestRevision == nil || *p.NewestRevision != 0 || w.Header().Get("Retry-After") != "" {
@@ -182,8 +182,8 @@ func TestReadWaitsForLaggingNode(t *testing.T) {
 				return 0, ctx.Err()
 			}
 		}
-		h := New(n, Options{})
-		defer h.Close()
+		h := newHandler(n, testOptions{})
+		defer h.stop()
 		if w := call(h, http.MethodGet, "/key/a?min_revision=7", ""); w.Code != http.StatusOK {
 			t.Errorf("got %d %s", w.Code, w.Body)
 		}
@@ -193,8 +193,8 @@ func TestReadWaitsForLaggingNode(t *testing.T) {
 // A request for another cluster changes nothing, and every response names the node's own cluster.
 func TestRequestForAnotherCluster(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{})
-	defer h.Close()
+	h := newHandler(n, testOptions{})
+	defer h.stop()
 	for _, c := range []struct{ method, target, body string }{
 		{http.MethodPut, "/key/a", "1"},
 		{http.MethodPost, "/key", `{"a":"1"}`},

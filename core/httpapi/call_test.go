@@ -15,7 +15,7 @@ import (
 )
 
 // echoCalls is an API that replies with the user and the request. The call "fail" fails.
-func echoCalls(ctx context.Context, from *Caller, name string, request []byte) (reply []byte, refused bool) {
+func echoCalls(ctx context.Context, from *service.Caller, name string, request []byte) (reply []byte, refused bool) {
 	u, err := from.User(ctx)
 	if err != nil {
 		return []byte(err.Error()), true
@@ -25,13 +25,13 @@ func echoCalls(ctx context.Context, from *Caller, name string, request []byte) (
 
 // withCalls starts a leader that serves echoCalls. The function that it returns
 // makes a call at a follower, with the given header lines.
-func withCalls(t *testing.T, s *secured, o Options) func(headers, name, request string) (string, bool, error) {
+func withCalls(t *testing.T, s *secured, o testOptions) func(headers, name, request string) (string, bool, error) {
 	o.Call = echoCalls
 	s.atLeader = serve(t, s.stateNode, o)
 	leader := at("n1", s.atLeader)
 	s.follower.follow(leader)
-	follower := New(followingNode{s.follower}, s.options(s.follower))
-	t.Cleanup(follower.Close)
+	follower := newHandler(followingNode{s.follower}, s.options(s.follower))
+	t.Cleanup(follower.stop)
 	return func(headers, name, request string) (string, bool, error) {
 		reply, err := callerOf(follower, &http.Request{Header: headerOf(headers)}).ForwardCall(t.Context(), *leader, name, []byte(request), nil)
 		return string(reply.Body), reply.Refused, err

@@ -15,14 +15,10 @@ import (
 	"github.com/forkbikash/keyval/core/service"
 )
 
-// Caller is a client of another API on the same node, such as etcd's. Both APIs share permissions,
-// rate limits, watches and the link to the leader.
-type Caller = service.Caller
-
 // CallerOn returns the sender of a call of another protocol. Carrier is the request that carries the
 // call or opened its connection, of which only the address and the certificate count. Authorization has
 // the form of that header, and may be empty.
-func (h *Handler) CallerOn(carrier *http.Request, authorization string) *Caller {
+func (h *Handler) CallerOn(carrier *http.Request, authorization string) *service.Caller {
 	return h.service.NewCaller(h.callOrigin(carrier, service.Credentials{Authorization: authorization}))
 }
 

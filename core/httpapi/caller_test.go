@@ -13,6 +13,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // A call of another API continues when its login expires or is evicted, but not when it is revoked.
@@ -81,8 +82,8 @@ func TestCallerOutlastsLogin(t *testing.T) {
 func TestCallerLogsIn(t *testing.T) {
 	s := newSecured(t)
 	s.setPassword(t, "pw")
-	h := New(s.stateNode, s.options(s.stateNode))
-	defer h.Close()
+	h := newHandler(s.stateNode, s.options(s.stateNode))
+	defer h.stop()
 	c := callerOf(h, &http.Request{Header: http.Header{}})
 	if _, err := c.LogIn(t.Context(), "anna", "wrong"); err == nil {
 		t.Error("a wrong password was accepted")
@@ -105,8 +106,8 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 	s.change(t, command.Enforce(false))
 	o := s.options(s.stateNode)
 	o.PeerNode = nil
-	h := New(s.stateNode, o)
-	defer h.Close()
+	h := newHandler(s.stateNode, o)
+	defer h.stop()
 	if _, err := h.service.MayEnforce(true); err == nil {
 		t.Error("it is allowed although the members are unknown")
 	}
@@ -131,6 +132,6 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 }
 
 // callerOf returns the sender of r as another API sees it.
-func callerOf(h *Handler, r *http.Request) *Caller {
+func callerOf(h *Handler, r *http.Request) *service.Caller {
 	return h.CallerOn(r, r.Header.Get("Authorization"))
 }

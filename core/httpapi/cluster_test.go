@@ -16,7 +16,7 @@ import (
 
 func TestStatus(t *testing.T) {
 	now := time.Unix(1000, 0)
-	h := New(newFake("n1"), Options{Version: "v9", Now: func() time.Time { return now }})
+	h := newHandler(newFake("n1"), testOptions{Version: "v9", Now: func() time.Time { return now }})
 	now = now.Add(90 * time.Second)
 	w := call(h, "GET", "/status", "")
 	var s api.Status
@@ -26,7 +26,7 @@ func TestStatus(t *testing.T) {
 	if s.UptimeSeconds != 90 || s.Version != "v9" || s.Checksum != "0000000000000abc" || s.Leader == nil || s.Leader.ID != "n1" || s.Node.State != "follower" {
 		t.Errorf("got %+v", s)
 	}
-	w = call(New(newFake("n1").follow(nil), Options{}), "GET", "/status", "")
+	w = call(newHandler(newFake("n1").follow(nil), testOptions{}), "GET", "/status", "")
 	if strings.Contains(w.Body.String(), "shadow") {
 		t.Errorf("without a shadow: got %s", w.Body)
 	}
@@ -36,7 +36,7 @@ func TestStatus(t *testing.T) {
 }
 
 func TestStatusReportsShadowStore(t *testing.T) {
-	h := New(newFake("n1"), Options{Shadow: func() *api.Shadow { return &api.Shadow{LogStore: "pebble", Differences: 3} }})
+	h := newHandler(newFake("n1"), testOptions{Shadow: func() *api.Shadow { return &api.Shadow{LogStore: "pebble", Differences: 3} }})
 	w := call(h, "GET", "/status", "")
 	if !strings.Contains(w.Body.String(), `"shadow":{"log_store":"pebble","on":false,"writes":0,"reads":0,"skipped_reads":0,"differences":3,`) {
 		t.Errorf("got %s", w.Body)
@@ -60,7 +60,7 @@ func TestCluster(t *testing.T) {
 		{Peer: node.Peer{ID: "n2"}, Role: node.RoleVoter, LastContact: now.Add(-40 * time.Millisecond)},
 		{Peer: node.Peer{ID: "n3"}, Role: node.RoleNonvoter},
 	}
-	s := serve(t, n, Options{Now: func() time.Time { return now }})
+	s := serve(t, n, testOptions{Now: func() time.Time { return now }})
 	_, body := callServer(t, "GET", s.URL+"/cluster", "")
 	c := clusterOf(t, body)
 	if *c.Members[0].LastContactMS != 0 || *c.Members[1].LastContactMS != 40 || c.Members[2].LastContactMS != nil {
@@ -73,12 +73,12 @@ func TestCluster(t *testing.T) {
 	// A follower returns the leader's view while the leader is reachable.
 	f := newFake("n2").follow(at("n1", s))
 	f.members = []node.Member{{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader}}
-	fs := serve(t, f, Options{})
+	fs := serve(t, f, testOptions{})
 	resp, body := callServer(t, "GET", fs.URL+"/cluster", "")
 	if c := clusterOf(t, body); len(c.Members) != 3 || c.Members[1].LastContactMS == nil || resp.Header.Get(api.HeaderNode) != "n1" {
 		t.Errorf("through the follower: %s", body)
 	}
-	fs = serve(t, f, Options{Dial: refuseConn})
+	fs = serve(t, f, testOptions{Dial: refuseConn})
 	resp, body = callServer(t, "GET", fs.URL+"/cluster", "")
 	if c := clusterOf(t, body); resp.StatusCode != http.StatusOK || len(c.Members) != 1 || c.Members[0].LastContactMS != nil || resp.Header.Get(api.HeaderNode) != "n2" {
 		t.Errorf("without the leader: %d %s", resp.StatusCode, body)
@@ -154,7 +154,7 @@ func TestJoinRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newFake("n1")
-			w := call(New(n, Options{}), "POST", "/join", c.body)
+			w := call(newHandler(n, testOptions{}), "POST", "/join", c.body)
 			wantProblem(t, w.Code, w.Header(), w.Body.String(), c.status, c.code)
 			if len(n.joins) != 0 {
 				t.Errorf("the node was asked: %+v", n.joins)
@@ -175,7 +175,7 @@ func TestRefusals(t *testing.T) {
 		n.join = func(context.Context, node.JoinRequest) (node.JoinResult, error) { return node.JoinResult{}, refusal }
 		n.remove = func(string, bool) error { return refusal }
 		n.changeErr = refusal
-		h := New(n, Options{})
+		h := newHandler(n, testOptions{})
 		for _, w := range []*struct {
 			method, path, body string
 		}{{"POST", "/join", `{"id":"a","addr":"b"}`}, {"DELETE", "/cluster/a", ""}, {"PATCH", "/cluster/a", `{"drained":true}`}} {
@@ -207,7 +207,7 @@ func TestRemove(t *testing.T) {
 
 func TestHealth(t *testing.T) {
 	n := newFake("n1").follow(nil)
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	n.checks = []node.Check{{Name: "leader", Reason: "none is known"}, {Name: "member", OK: true}}
 	if w := call(h, "GET", "/healthz?probe=1", ""); w.Code != 200 || w.Body.String() != "{\"live\":true}\n" {
 		t.Errorf("healthz: got %d %q", w.Code, w.Body)
@@ -218,7 +218,7 @@ func TestHealth(t *testing.T) {
 		t.Errorf("readyz: got %d %s, want 503 %s", w.Code, w.Body, want)
 	}
 	n.checks[0] = node.Check{Name: "leader", OK: true}
-	hangs := New(n, Options{Checks: func() []node.Check { return []node.Check{{Name: "log_store", Reason: "it hangs"}} }})
+	hangs := newHandler(n, testOptions{Checks: func() []node.Check { return []node.Check{{Name: "log_store", Reason: "it hangs"}} }})
 	w = call(hangs, "GET", "/readyz", "")
 	if w.Code != 503 || !strings.Contains(w.Body.String(), `{"name":"log_store","ok":false,"reason":"it hangs"}`) {
 		t.Errorf("readyz with a check from outside: got %d %s", w.Code, w.Body)
@@ -240,7 +240,7 @@ func (n summingNode) Status() node.Status {
 // A checksum that is still being computed is empty, not that of another state.
 func TestStatusWithoutChecksum(t *testing.T) {
 	var s api.Status
-	w := call(New(summingNode{newFake("n1")}, Options{}), "GET", "/status", "")
+	w := call(newHandler(summingNode{newFake("n1")}, testOptions{}), "GET", "/status", "")
 	if err := json.Unmarshal(w.Body.Bytes(), &s); err != nil || s.Checksum != "" || s.Revision != 3 {
 		t.Errorf("got %s, %v", w.Body, err)
 	}
@@ -259,7 +259,7 @@ func TestSilentMembers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	n := silentMembersNode{newFake("n1"), []node.Silent{{ID: "n2", Since: now.Add(-90 * time.Second)}, {ID: "n3", Since: now.Add(-time.Hour), RemovedAfter: 2 * time.Hour}}}
 	usage := &api.Usage{Warnings: []string{"the disk is full"}}
-	h := New(n, Options{Now: func() time.Time { return now }, Usage: func() *api.Usage { return usage }})
+	h := newHandler(n, testOptions{Now: func() time.Time { return now }, Usage: func() *api.Usage { return usage }})
 	want := []string{
 		"n2 has not answered for 1m30s: restart it or, if it is gone for good, remove it with keyval members remove n2",
 		"n3 has not answered for 1h0m0s: restart it or, if it is gone for good, remove it with keyval members remove n3; it is removed automatically after 2h0m0s",
@@ -283,7 +283,7 @@ func TestSilentMembers(t *testing.T) {
 func TestClusterWarnsOfAMemberThatIsBehind(t *testing.T) {
 	n := newFake("n1")
 	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB", BehindRemedy: "write less", ReceivesSnapshot: true}}
-	c := clusterOf(t, call(New(n, Options{}), "GET", "/cluster", "").Body.String())
+	c := clusterOf(t, call(newHandler(n, testOptions{}), "GET", "/cluster", "").Body.String())
 	details := []api.Warning{{Code: api.WarningBehind, Member: "n2", Snapshot: true, Message: "behind by 1MiB", Remedy: "write less"}}
 	if !slices.Equal(c.WarningDetails, details) {
 		t.Errorf("got the details %#v, want %#v", c.WarningDetails, details)
@@ -305,7 +305,7 @@ func TestClusterWarnsOfOldAnnouncements(t *testing.T) {
 	n := announcingNode{newFake("n1"), []node.Announcement{
 		{ID: 42, PeerURLs: []string{"http://a:1"}, Time: now.Add(-time.Hour)}, {ID: 43, Time: now.Add(-time.Minute)},
 	}}
-	c := clusterOf(t, call(New(n, Options{Now: func() time.Time { return now }}), "GET", "/cluster", "").Body.String())
+	c := clusterOf(t, call(newHandler(n, testOptions{Now: func() time.Time { return now }}), "GET", "/cluster", "").Body.String())
 	want := []string{"member 2a at http://a:1 was announced 1h0m0s ago and has not joined: start it, or remove it with etcdctl member remove 2a"}
 	if !slices.Equal(c.Warnings, want) {
 		t.Errorf("got the warnings %q, want %q", c.Warnings, want)
@@ -332,7 +332,7 @@ func TestChangeMembers(t *testing.T) {
 
 func TestChangeMembersRefuses(t *testing.T) {
 	n := newFake("n1")
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	for body, code := range map[string]string{
 		``: api.CodeMalformedJSON, `{`: api.CodeMalformedJSON, `[]`: api.CodeInvalidType, `{"drained":"yes"}`: api.CodeInvalidType, `{"drain":true}`: api.CodeUnknownField,
 		`{}`: api.CodeMissingField, `{"drained":null}`: api.CodeMissingField, `{"drained":true,"votes":true}`: api.CodeMissingField,

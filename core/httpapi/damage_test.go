@@ -50,8 +50,8 @@ func TestForwardingRejectsDamage(t *testing.T) {
 	var text atomic.Pointer[string]
 	var atLeader, atFollower damageCount
 	leader := newFake("n1")
-	ls := serve(t, leader, Options{Logger: slog.New(slog.NewTextHandler(&atLeader, nil))})
-	fs := serve(t, newFake("n2").follow(at("n1", ls)), Options{
+	ls := serve(t, leader, testOptions{Logger: slog.New(slog.NewTextHandler(&atLeader, nil))})
+	fs := serve(t, newFake("n2").follow(at("n1", ls)), testOptions{
 		Logger: slog.New(slog.NewTextHandler(&atFollower, nil)),
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, addr)

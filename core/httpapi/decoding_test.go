@@ -13,8 +13,8 @@ import (
 )
 
 func TestLimitsApplyBeforeDecoding(t *testing.T) {
-	h := New(newStateNode(), Options{})
-	defer h.Close()
+	h := newHandler(newStateNode(), testOptions{})
+	defer h.stop()
 	list := func(element string) string {
 		return "[" + strings.Repeat(element+",", 2<<20/(len(element)+1)) + element + "]"
 	}
@@ -36,8 +36,8 @@ func TestLimitsApplyBeforeDecoding(t *testing.T) {
 
 func TestSmallKeysCountTowardMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(newStateNode(), Options{})
-		defer h.Close()
+		h := newHandler(newStateNode(), testOptions{})
+		defer h.stop()
 		var keys, gets []string
 		for i := range 5000 {
 			keys, gets = append(keys, fmt.Sprintf(`"%d":""`, i)), append(gets, `{"op":"get","key":"a"}`)
@@ -59,8 +59,8 @@ func TestSmallKeysCountTowardMemoryLimit(t *testing.T) {
 
 func TestLargeTransactionsAreDecodedInTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(newStateNode(), Options{})
-		defer h.Close()
+		h := newHandler(newStateNode(), testOptions{})
+		defer h.stop()
 		put := func(size int) int {
 			return send(h, http.MethodPost, "/txn", "", `{"success":[{"op":"put","key":"a","value":"`+strings.Repeat("x", size)+`"}]}`).Code
 		}

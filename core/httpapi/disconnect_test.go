@@ -79,9 +79,9 @@ func TestHalfClosedClient(t *testing.T) {
 				leader.barrier = func(ctx context.Context, _ node.ReadOptions) (time.Duration, error) {
 					return 0, until(ctx, time.After(late))
 				}
-				s := serve(t, leader, Options{})
+				s := serve(t, leader, testOptions{})
 				if to == "follower" {
-					s = serve(t, follower.follow(at("n1", s)), Options{})
+					s = serve(t, follower.follow(at("n1", s)), testOptions{})
 				}
 				_, in := halfClose(t, addr(s), request)
 				resp := in.next(t)
@@ -100,7 +100,7 @@ func TestHalfClosedWatch(t *testing.T) {
 	for _, version := range []string{"HTTP/1.0", "HTTP/1.1"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			h := New(newStateNode(), Options{})
+			h := newHandler(newStateNode(), testOptions{})
 			conn, in := halfClose(t, addr(serveHandler(t, h)), "GET /watch?prefix= "+version+"\nHost: x\n\n")
 			lines, comments := bufio.NewScanner(in.next(t).Body), 0
 			for comments < 2 && lines.Scan() { // it was probed several times
@@ -132,7 +132,7 @@ func TestClientActsDuringSlowResponse(t *testing.T) {
 		}
 		return fsm.Result{Revision: 5}, nil
 	}
-	conn, in := dial(t, addr(serve(t, n, Options{})))
+	conn, in := dial(t, addr(serve(t, n, testOptions{})))
 	const write = "PUT /key/a HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv"
 	_, _ = io.WriteString(conn, write)
 	<-begun
@@ -162,7 +162,7 @@ func TestClientActsDuringSlowResponse(t *testing.T) {
 func TestRequestInPieces(t *testing.T) {
 	t.Parallel()
 	const buffer = 4096
-	s := serve(t, newFake("n1"), Options{})
+	s := serve(t, newFake("n1"), testOptions{})
 	request := "DELETE /key/" + strings.Repeat("%61", buffer/2) + " HTTP/1.1\r\nHost: x\r\n\r\n"
 	for _, first := range []int{buffer - 2, buffer - 1, buffer, buffer + 1} {
 		conn, in := dial(t, addr(s))
@@ -177,7 +177,7 @@ func TestRequestInPieces(t *testing.T) {
 
 // A hijacked connection can be read like any other.
 func TestHijackedConnection(t *testing.T) {
-	s := serveBehind(t, New(newFake("n1"), Options{}), Listener, func(http.Handler) http.Handler {
+	s := serveBehind(t, newHandler(newFake("n1"), testOptions{}), Listener, func(http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			conn, _, err := http.NewResponseController(w).Hijack()
 			if err != nil {
@@ -214,7 +214,7 @@ func TestRequestAfterOneThatWaitedTwice(t *testing.T) {
 	n.barrier = func(ctx context.Context, _ node.ReadOptions) (time.Duration, error) {
 		return 0, until(ctx, time.After(3*probeAfter/2))
 	}
-	conn, in := dial(t, addr(serve(t, n, Options{})))
+	conn, in := dial(t, addr(serve(t, n, testOptions{})))
 	_, _ = io.WriteString(conn, "GET /watch?prefix=&wait=1500ms HTTP/1.1\r\nHost: x\r\n\r\n")
 	time.Sleep(probeAfter / 2)
 	_, _ = io.WriteString(conn, "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -240,7 +240,7 @@ func TestRequestAfterMiddlewareTimeout(t *testing.T) {
 				defer close(over)
 				return fsm.Result{Revision: 5}, until(ctx, time.After(7*probeAfter/2))
 			}
-			s := serveBehind(t, New(n, Options{}), listener, func(h http.Handler) http.Handler { return http.TimeoutHandler(h, 3*probeAfter/2, "") })
+			s := serveBehind(t, newHandler(n, testOptions{}), listener, func(h http.Handler) http.Handler { return http.TimeoutHandler(h, 3*probeAfter/2, "") })
 			conn, in := dial(t, addr(s))
 			_, _ = io.WriteString(conn, "DELETE /key/a HTTP/1.1\r\nHost: x\r\n\r\n")
 			for _, want := range []string{"HTTP/1.1 503", "HTTP/1.1 200", "HTTP/1.1 200"} {

@@ -28,7 +28,7 @@ func BenchmarkEnforced(b *testing.B) {
 	for _, s := range []*secured{open, closed} {
 		s.setPassword(b, "secret")
 		n := &applyingNode{stateNode: s.stateNode}
-		s.atLeader = serveHandler(b, New(n, s.options(n)))
+		s.atLeader = serveHandler(b, newHandler(n, s.options(n)))
 	}
 	bare := mux.Fields(nil).With("Accept", api.TypeBytes)
 	for _, kind := range []struct {

@@ -22,7 +22,7 @@ type electingNode struct {
 
 func newElecting(t *testing.T, leader *node.Peer) *electingNode {
 	n := &electingNode{fakeNode: newFake("n2").follow(leader), successor: newFake("n3"), elected: make(chan struct{})}
-	next := at("n3", serve(t, n.successor, Options{}))
+	next := at("n3", serve(t, n.successor, testOptions{}))
 	n.elect = sync.OnceFunc(func() {
 		n.follow(next)
 		close(n.elected)
@@ -49,7 +49,7 @@ func (n *electingNode) LeaderChange() node.LeaderChange {
 }
 
 // want sends a request, and checks its status and how often it reached the new leader.
-func (n *electingNode) want(t *testing.T, o Options, method, path string, status, proposals int) {
+func (n *electingNode) want(t *testing.T, o testOptions, method, path string, status, proposals int) {
 	t.Helper()
 	resp, body := callServer(t, method, serve(t, n, o).URL+path, "")
 	if resp.StatusCode != status || n.successor.proposed() != proposals {
@@ -60,7 +60,7 @@ func (n *electingNode) want(t *testing.T, o Options, method, path string, status
 // withFrozenLeader returns a follower whose leader freezes with its first write, and is replaced.
 func withFrozenLeader(t *testing.T) *electingNode {
 	old := newFake("n1")
-	n := newElecting(t, at("n1", serve(t, old, Options{})))
+	n := newElecting(t, at("n1", serve(t, old, testOptions{})))
 	old.propose = func(context.Context) (fsm.Result, error) {
 		n.elect()
 		<-t.Context().Done()
@@ -71,12 +71,12 @@ func withFrozenLeader(t *testing.T) *electingNode {
 
 func TestUnsentWriteGoesToNewLeader(t *testing.T) {
 	t.Run("no leader", func(t *testing.T) {
-		newElecting(t, nil).want(t, Options{}, "DELETE", "/key/a", http.StatusOK, 1)
-		newElecting(t, nil).want(t, Options{Forward: Redirect}, "PUT", "/key/a", http.StatusTemporaryRedirect, 0)
+		newElecting(t, nil).want(t, testOptions{}, "DELETE", "/key/a", http.StatusOK, 1)
+		newElecting(t, nil).want(t, testOptions{Forward: Redirect}, "PUT", "/key/a", http.StatusTemporaryRedirect, 0)
 	})
 	t.Run("dead leader", func(t *testing.T) {
 		n := newElecting(t, &node.Peer{ID: "n1", HTTPAddr: "n1:1"})
-		n.want(t, Options{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		n.want(t, testOptions{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if addr == "n1:1" {
 				n.elect()
 				return refuseConn(ctx, network, addr)
@@ -86,18 +86,18 @@ func TestUnsentWriteGoesToNewLeader(t *testing.T) {
 	})
 	t.Run("former leader", func(t *testing.T) {
 		old := newFake("n0") // it has handed over, and so is not lost
-		n := newElecting(t, at("n0", serve(t, old, Options{})))
+		n := newElecting(t, at("n0", serve(t, old, testOptions{})))
 		old.propose = func(context.Context) (fsm.Result, error) {
 			n.elect()
 			return fsm.Result{}, node.ErrNoLeader
 		}
-		n.want(t, Options{}, "DELETE", "/key/a", http.StatusOK, 1)
+		n.want(t, testOptions{}, "DELETE", "/key/a", http.StatusOK, 1)
 	})
 }
 
 func TestWithoutTagsOnlyRenewalsAreSentAgain(t *testing.T) {
-	withFrozenLeader(t).want(t, Options{}, "DELETE", "/key/a", http.StatusGatewayTimeout, 0)
-	withFrozenLeader(t).want(t, Options{}, "POST", "/leases/0000000000000001/keepalive", http.StatusNotFound, 1) // it has no such lease
+	withFrozenLeader(t).want(t, testOptions{}, "DELETE", "/key/a", http.StatusGatewayTimeout, 0)
+	withFrozenLeader(t).want(t, testOptions{}, "POST", "/leases/0000000000000001/keepalive", http.StatusNotFound, 1) // it has no such lease
 }
 
 func TestLinearizableReadWaitsForNewLeader(t *testing.T) {
@@ -109,5 +109,5 @@ func TestLinearizableReadWaitsForNewLeader(t *testing.T) {
 		}
 		return 0, nil
 	}
-	n.want(t, Options{}, "GET", "/key/a", http.StatusOK, 0)
+	n.want(t, testOptions{}, "GET", "/key/a", http.StatusOK, 0)
 }

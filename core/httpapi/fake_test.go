@@ -17,11 +17,15 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
+	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
+	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/internal/inflight"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // fakeNode is a node backed by a map. Its hooks, when set, replace its methods.
@@ -272,10 +276,35 @@ func (*fakeNode) Congested() bool                   { return false }
 func (*fakeNode) Silent() []node.Silent             { return nil }
 func (*fakeNode) DiscardHeld(context.Context) error { return nil }
 
+// testOptions configures a handler and its service.
+type testOptions struct {
+	Options
+	service.Calls
+
+	Dial        leaderlink.Dial
+	Credentials *credentials.Checker
+	Audit       *audit.Trail
+	MaxWatches  int
+}
+
+// newHandler returns a handler of n with a service of its own. Its stop method closes both.
+func newHandler(n Node, o testOptions) *Handler {
+	c := o.ServiceConfig(n)
+	c.Dial, c.Credentials, c.Audit, c.Watches.Watches = o.Dial, o.Credentials, o.Audit, o.MaxWatches
+	s := service.New(c)
+	s.Register(o.Calls)
+	return New(n, s, o.Options)
+}
+
+func (h *Handler) stop() {
+	h.Close()
+	h.service.Close()
+}
+
 // serve runs a handler of n on a real server from NewServer.
-func serve(t *testing.T, n Node, o Options) *httptest.Server {
+func serve(t *testing.T, n Node, o testOptions) *httptest.Server {
 	t.Helper()
-	return serveHandler(t, New(n, o))
+	return serveHandler(t, newHandler(n, o))
 }
 
 func serveHandler(t testing.TB, h *Handler) *httptest.Server {
@@ -293,7 +322,7 @@ func serveBehind(t testing.TB, h *Handler, listener func(net.Listener) net.Liste
 	t.Cleanup(func() {
 		s.CloseClientConnections()
 		s.Close()
-		h.Close()
+		h.stop()
 	})
 	return s
 }

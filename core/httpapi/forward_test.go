@@ -23,8 +23,8 @@ import (
 func pair(t *testing.T, mode Forward) (leader, follower *fakeNode, leaderURL, followerURL string) {
 	t.Helper()
 	leader, follower = newFake("n1"), newFake("n2")
-	ls := serve(t, leader, Options{})
-	fs := serve(t, follower.follow(at("n1", ls)), Options{Forward: mode})
+	ls := serve(t, leader, testOptions{})
+	fs := serve(t, follower.follow(at("n1", ls)), testOptions{Forward: mode})
 	return leader, follower, ls.URL, fs.URL
 }
 
@@ -131,7 +131,7 @@ func TestReject(t *testing.T) {
 
 func TestNoLeader(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
-		h := New(newFake("n2").follow(nil), Options{Forward: mode})
+		h := newHandler(newFake("n2").follow(nil), testOptions{Forward: mode})
 		for _, c := range [][3]string{{"POST", "/key", `{"a":"b"}`}, {"DELETE", "/key/a", ""}, {"POST", "/join", `{"id":"n3","addr":"h:1"}`}, {"DELETE", "/cluster/n3", ""}} {
 			w := call(h, c[0], c[1], c[2])
 			wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeNoLeader)
@@ -144,7 +144,7 @@ func TestNoLeader(t *testing.T) {
 
 func TestLeaderAddressUnknown(t *testing.T) {
 	for mode, status := range map[Forward]int{Proxy: 503, Redirect: 503, Reject: 421} {
-		h := New(newFake("n2").follow(&node.Peer{ID: "n1"}), Options{Forward: mode})
+		h := newHandler(newFake("n2").follow(&node.Peer{ID: "n1"}), testOptions{Forward: mode})
 		w := call(h, "DELETE", "/key/a", "")
 		if w.Code != status {
 			t.Errorf("%v: got %d, want %d", mode, w.Code, status)
@@ -156,8 +156,8 @@ func TestLeaderAddressUnknown(t *testing.T) {
 func TestForwardsOnlyOnce(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
 		a, b := newFake("a"), newFake("b")
-		as := serve(t, a, Options{})
-		bs := serve(t, b, Options{Forward: mode})
+		as := serve(t, a, testOptions{})
+		bs := serve(t, b, testOptions{Forward: mode})
 		a.follow(at("b", bs))
 		b.follow(at("a", as))
 		for _, c := range [][3]string{{"POST", "/key", `{"a":"b"}`}, {"DELETE", "/key/a", ""}, {"POST", "/join", `{"id":"n3","addr":"h:1"}`}, {"DELETE", "/cluster/n3", ""}} {
@@ -177,12 +177,12 @@ func TestForwardsOnlyOnce(t *testing.T) {
 // an error.
 func TestLeadershipMovesDuringRequest(t *testing.T) {
 	leader, follower := newFake("n1"), newFake("n2") // n2 still considers itself the leader
-	ls := serve(t, leader, Options{})
+	ls := serve(t, leader, testOptions{})
 	follower.propose = func(context.Context) (fsm.Result, error) {
 		return fsm.Result{}, &node.NotLeaderError{Leader: *at("n1", ls)}
 	}
 	for mode, status := range map[Forward]int{Proxy: 200, Redirect: 307, Reject: 421} {
-		fs := serve(t, follower, Options{Forward: mode})
+		fs := serve(t, follower, testOptions{Forward: mode})
 		if resp, body := callServer(t, "POST", fs.URL+"/key", `{"a":"b"}`); resp.StatusCode != status {
 			t.Errorf("%v: got %d %s, want %d", mode, resp.StatusCode, body, status)
 		}
@@ -199,7 +199,7 @@ func refuseConn(context.Context, string, string) (net.Conn, error) { return nil,
 var bodyOf = map[string]string{"POST": `{"a":"b"}`, "PUT": "b"}
 
 func TestLeaderUnreachable(t *testing.T) {
-	fs := serve(t, newFake("n2").follow(&node.Peer{ID: "n1", HTTPAddr: "n1:1"}), Options{Dial: refuseConn})
+	fs := serve(t, newFake("n2").follow(&node.Peer{ID: "n1", HTTPAddr: "n1:1"}), testOptions{Dial: refuseConn})
 	for _, method := range []string{"POST /key", "DELETE /key/a"} {
 		method, path, _ := strings.Cut(method, " ")
 		resp, body := callServer(t, method, fs.URL+path, bodyOf[method])
@@ -214,8 +214,8 @@ func TestLeaderUnreachable(t *testing.T) {
 // on both new and reused connections, and its outcome is reported as unknown.
 func TestLeaderDiesMidRequest(t *testing.T) {
 	leader := newFake("n1")
-	ls := serve(t, leader, Options{})
-	fs := serve(t, newFake("n2").follow(at("n1", ls)), Options{})
+	ls := serve(t, leader, testOptions{})
+	fs := serve(t, newFake("n2").follow(at("n1", ls)), testOptions{})
 	for i, method := range []string{"POST /key", "PUT /key/a", "DELETE /key/a", "POST /key", "PUT /key/a", "DELETE /key/a"} {
 		method, path, _ := strings.Cut(method, " ")
 		if i < 3 { // leaves a connection to be used again
@@ -250,10 +250,10 @@ func TestLeaderIsSilent(t *testing.T) {
 		<-release
 		return fsm.Result{}, nil
 	}
-	ls := serve(t, leader, Options{})
+	ls := serve(t, leader, testOptions{})
 	defer close(release)
-	h := New(newFake("n2").follow(at("n1", ls)), Options{})
-	defer h.Close()
+	h := newHandler(newFake("n2").follow(at("n1", ls)), testOptions{})
+	defer h.stop()
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(ctx, "POST", "/key", strings.NewReader(`{"a":"b"}`)))
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown)
@@ -283,7 +283,7 @@ func TestLeaderIsNotKeyval(t *testing.T) {
 			w.Header().Set("Location", "/elsewhere")
 			w.WriteHeader(status)
 		}))
-		fs := serve(t, newFake("n2").follow(at("n1", other)), Options{})
+		fs := serve(t, newFake("n2").follow(at("n1", other)), testOptions{})
 		resp, body := callServer(t, "POST", fs.URL+"/key", `{"a":"b"}`)
 		if p := wantProblem(t, resp.StatusCode, resp.Header, body, 502, api.CodeBadGateway); p.Outcome != "" {
 			t.Errorf("outcome: got %q of what was not sent", p.Outcome)
@@ -318,8 +318,8 @@ func TestForwardedRequest(t *testing.T) {
 		}
 	}))
 	defer ls.Close()
-	h := New(newFake("n2").follow(at("n1", ls)), Options{})
-	defer h.Close()
+	h := newHandler(newFake("n2").follow(at("n1", ls)), testOptions{})
+	defer h.stop()
 	r := httptest.NewRequest(http.MethodPost, "/key", strings.NewReader(`{"a":"b"}`))
 	r.Header.Set("Idempotency-Key", "1")
 	r.Header.Set("X-Idempotency-Key", "1")
@@ -346,8 +346,8 @@ func (s otherClusterNode) Status() node.Status {
 // followers that have not noticed. It must not accept their writes.
 func TestProxyToAnotherCluster(t *testing.T) {
 	stranger, follower := newFake("n1"), newFake("n2")
-	ls := serve(t, otherClusterNode{stranger}, Options{})
-	fs := serve(t, follower.follow(at("n1", ls)), Options{})
+	ls := serve(t, otherClusterNode{stranger}, testOptions{})
+	fs := serve(t, follower.follow(at("n1", ls)), testOptions{})
 	for _, call := range []struct{ method, path, body string }{
 		{"POST", "/key", `{"a":"1"}`}, {"DELETE", "/key/a", ""}, {"DELETE", "/cluster/n3", ""}, {"POST", "/join", `{"id":"n3","addr":"n3:12000"}`},
 	} {
@@ -374,13 +374,13 @@ func TestForwardedTransactionsAreGroupedByPrefix(t *testing.T) {
 		return fsm.Result{}, node.ErrBusy
 	}
 	var streams atomic.Int32
-	h := New(newFake("n2").follow(at("n1", serve(t, leader, Options{}))), Options{
+	h := newHandler(newFake("n2").follow(at("n1", serve(t, leader, testOptions{}))), testOptions{
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			streams.Add(1)
 			return new(net.Dialer).DialContext(ctx, network, addr)
 		},
 	})
-	defer h.Close()
+	defer h.stop()
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer close(release)

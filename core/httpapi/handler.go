@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"net"
 	"net/http"
 	"runtime/debug"
 	"strconv"
@@ -15,10 +14,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/access"
-	"github.com/forkbikash/keyval/core/audit"
-	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/credentials"
-	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -38,11 +33,6 @@ type Options struct {
 
 	RequestTimeout time.Duration // of a read, write or removal, here or forwarded; default 10 s
 	JoinTimeout    time.Duration // of a join, which may wait for a snapshot to be sent; default 60 s
-
-	// MaxWatches bounds the concurrent watches of all APIs; the default is 10,000. WatchMemory bounds
-	// their memory in bytes; 0 is no limit. One client gets most of each, but never all.
-	MaxWatches  int
-	WatchMemory int64
 
 	// MaxConns bounds the connections of a server, watches included, so that there are file
 	// descriptors left for the rest of the process. 0 is no limit.
@@ -98,13 +88,6 @@ type Options struct {
 	// Trace traces requests across the cluster. Nil disables tracing.
 	Trace *Trace
 
-	// Dial connects to the HTTP address of another node. Nil means plain TCP.
-	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-
-	// Credentials authenticates passwords and tokens. [New] sets its Used hook to record token use
-	// in the log. If it is nil, clients cannot log in and access cannot be enforced.
-	Credentials *credentials.Checker
-
 	// PeerNode returns the cluster node that sent a request, according to its certificate. It is
 	// nil if nodes have no certificates. Then access cannot be enforced without PeerPort, because a
 	// forwarding node must be trusted to name the user. It is called for each request, and several
@@ -119,17 +102,8 @@ type Options struct {
 	// no certificates.
 	CertificateUser func(r *http.Request) (name string, ok bool)
 
-	// Call and Command, if either is set, are registered as the [service.Calls] that serve the
-	// forwarded calls of another API. Otherwise that API can register itself with [Handler.Service].
-	Call    func(ctx context.Context, from *Caller, name string, request []byte) (answer []byte, refused bool)
-	Command func(name string, request []byte) (c *commandpb.Command, answer func(*fsm.Result) []byte)
-
 	// Encryption is set for a node whose encryption can change while it runs.
 	Encryption Encryption
-
-	// Audit records refused requests and changes to users, roles, tokens, members and settings. Nil
-	// disables auditing.
-	Audit *audit.Trail
 
 	// Logger receives panics and, at debug level, requests that failed on the server's side. Nil
 	// discards them.
@@ -142,7 +116,6 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.MaxBody, 4<<20)
 	setDefault(&o.RequestTimeout, 10*time.Second)
 	setDefault(&o.JoinTimeout, time.Minute)
-	setDefault(&o.MaxWatches, 10_000)
 	setDefault(&o.Memory, 128<<20)
 	if o.Checks == nil {
 		o.Checks = func() []node.Check { return nil }
@@ -160,6 +133,21 @@ func (o Options) withDefaults() Options {
 		o.Now = time.Now
 	}
 	return o
+}
+
+// ServiceConfig returns what the service of n must know about its HTTP API: how that recognizes nodes and
+// users, and how it forwards and traces. The caller adds the rest.
+func (o Options) ServiceConfig(n Node) service.Config {
+	o = o.withDefaults()
+	c := service.Config{
+		Node: n, ClusterID: n.Status().ClusterID, PeerPort: o.PeerPort, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
+		Secured: func() bool { return o.PeerNode != nil && (o.Encryption == nil || o.Encryption.Required()) },
+		Logger:  o.Logger, Timeout: o.RequestTimeout, Now: o.Now,
+	}
+	if o.Trace != nil {
+		c.TraceWait, c.TraceForward = o.Trace.Wait, o.Trace.PassOn
+	}
+	return c
 }
 
 func setDefault[T ~int | ~int64](v *T, to T) {
@@ -194,15 +182,15 @@ type Handler struct {
 	clusterHeader []string // the same as a header value
 }
 
-// New returns the handler of n. Close it when its server is shut down.
-func New(n Node, o Options) *Handler {
+// New returns the handler of n, whose service was created from [Options.ServiceConfig]. Close it when its
+// server is shut down, and then the service.
+func New(n Node, s *service.Service, o Options) *Handler {
 	h := &Handler{
-		node: n, opts: o.withDefaults(), nodeID: []string{n.ID()},
+		node: n, service: s, opts: o.withDefaults(), nodeID: []string{n.ID()},
 		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
 	}
 	h.clusterHeader = []string{h.clusterID}
 	h.start = h.opts.Now()
-	h.service = h.newService()
 	h.chunks = h.service.Watches().NewChunks(appendEvent)
 	h.memory = newMemory(h.opts.Memory)
 	h.streams = opstream.NewServer(opstream.Config{
@@ -213,27 +201,6 @@ func New(n Node, o Options) *Handler {
 	h.routes = h.newRoutes()
 	return h
 }
-
-func (h *Handler) newService() *service.Service {
-	o := &h.opts
-	c := service.Config{
-		Node: h.node, ClusterID: h.clusterID, Dial: o.Dial, Watches: watch.Limits{Watches: o.MaxWatches, Bytes: o.WatchMemory},
-		Credentials: o.Credentials, PeerPort: o.PeerPort, CertificateUsers: o.CertificateUser != nil, Refer: o.Forward != Proxy,
-		Secured: func() bool { return o.PeerNode != nil && (o.Encryption == nil || o.Encryption.Required()) },
-		Logger:  o.Logger, Audit: o.Audit, Timeout: o.RequestTimeout, Now: o.Now,
-	}
-	if o.Trace != nil {
-		c.TraceWait, c.TraceForward = o.Trace.Wait, o.Trace.PassOn
-	}
-	s := service.New(c)
-	if o.Call != nil || o.Command != nil {
-		s.Register(service.Calls{Call: o.Call, Command: o.Command})
-	}
-	return s
-}
-
-// Service returns the node's service, which all APIs share.
-func (h *Handler) Service() *service.Service { return h.service }
 
 // rules returns the current access rules.
 func (h *Handler) rules() *access.Rules { return h.node.Access() }
@@ -246,25 +213,10 @@ func (h *Handler) EndStreams() {
 	h.streams.End()
 }
 
-// Reconnect makes future requests to the leader use new connections. Call it when the behavior of
-// Options.Dial has changed.
-func (h *Handler) Reconnect() { h.service.Link().Reconnect() }
-
-// Preconnect makes h keep connections to all voters until it is closed, so that it can forward to a new
-// leader while DNS or a firewall prevents new ones. Call it at most once.
-func (h *Handler) Preconnect() { h.service.Link().Preconnect(h.node.Cluster) }
-
-// Ping returns an error unless h can forward requests to a member. It is meant for [node.Config.Ping].
-func (h *Handler) Ping(ctx context.Context, member node.Peer) error {
-	return h.service.Link().Ping(ctx, member)
-}
-
-// Close ends the watches, lets their clients know, and drops the connection to the
-// leader.
+// Close ends the streams of operations, and releases the revisions that listings have kept.
 func (h *Handler) Close() {
 	h.streams.End()
 	h.revisions.close()
-	h.service.Close()
 }
 
 // recoverPanic responds with 500 to a panic in a handler. If the response has already started, it

@@ -51,8 +51,8 @@ func changesOf(t *testing.T, h http.Handler, query string, limit int) string {
 func withHistory(t *testing.T, test func(t *testing.T, h *Handler)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		h := New(newStateNode(), Options{})
-		defer h.Close()
+		h := newHandler(newStateNode(), testOptions{})
+		defer h.stop()
 		for _, s := range []step{
 			{"POST", "/key", "Keyval-Message: :first", `{"a":"1","b":"1"}`, 200, `{"revision":1}`, ""},
 			{"PUT", "/key/a", "Keyval-Message: :100%25 ü", "2", 200, `{"revision":2}`, `"2"`},
@@ -147,7 +147,7 @@ func TestRevert(t *testing.T) {
 
 func TestRevertChange(t *testing.T) {
 	const all = "/revert?all=true"
-	run(t, New(newStateNode(), Options{}), []step{
+	run(t, newHandler(newStateNode(), testOptions{}), []step{
 		{"POST", "/key", "", `{"a":"1","b":"1"}`, 200, `{"revision":1}`, ""},
 		{"POST", "/key", "", `{"b":"2","c":"2"}`, 200, `{"revision":2}`, ""},
 		{"POST", all, "", `{"change":1}`, 409, api.CodeChanged, ""},
@@ -204,7 +204,7 @@ func TestBadHistoryRequests(t *testing.T) {
 }
 
 func TestHistoryPagesAreBounded(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	for i := range 8 {
 		call(h, "PUT", fmt.Sprint("/key/", i), strings.Repeat("v", 1<<20))
 	}
@@ -232,8 +232,8 @@ func TestChangeJSON(t *testing.T) {
 // Without a journal, a time within a minute of changes means any of them.
 func TestTimeThatMeansSeveralRevisions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(newStateNode(), Options{})
-		defer h.Close()
+		h := newHandler(newStateNode(), testOptions{})
+		defer h.stop()
 		call(h, "PATCH", "/settings", `{"journal_bytes":0,"history_revisions":1}`)
 		for _, key := range []string{"a", "b", "c", "d", "e"} {
 			call(h, "PUT", "/key/"+key, "1")
@@ -256,8 +256,8 @@ func TestTimeThatMeansSeveralRevisions(t *testing.T) {
 func TestHistoryAheadOfTheClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newStateNode()
-		h := New(n, Options{})
-		defer h.Close()
+		h := newHandler(n, testOptions{})
+		defer h.stop()
 		for _, value := range []string{"1", "2"} {
 			call(h, "PUT", "/key/a", value)
 			time.Sleep(time.Minute)
@@ -280,8 +280,8 @@ func TestHistoryAheadOfTheClock(t *testing.T) {
 // After a restore, the revisions in a cursor may be those of another history.
 func TestCursorEndsAtRestore(t *testing.T) {
 	start := func(value string) *Handler {
-		h := New(restoringNode{newStateNode()}, Options{})
-		t.Cleanup(h.Close)
+		h := newHandler(restoringNode{newStateNode()}, testOptions{})
+		t.Cleanup(h.stop)
 		for _, key := range []string{"a", "b", "c"} {
 			call(h, "PUT", "/key/"+key, value)
 		}

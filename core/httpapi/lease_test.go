@@ -26,7 +26,7 @@ func (f *fakeNode) Lease(id uint64) (node.Lease, []string, error) {
 }
 
 func TestLeases(t *testing.T) {
-	run(t, New(newStateNode(), Options{}), []step{
+	run(t, newHandler(newStateNode(), testOptions{}), []step{
 		{"GET", "/leases", "", "", 200, `{"leases":[]}`, ""},
 		{"POST", "/leases", "", `{"ttl":30}`, 200, `{"id":"1","ttl":30}`, ""},
 		{"PUT", "/key/a?lease=1", "", "v", 200, `{"revision":1}`, `"1"`},
@@ -57,8 +57,8 @@ func TestLeases(t *testing.T) {
 
 func TestLeaseListingsWaitForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := New(newStateNode(), Options{})
-		defer h.Close()
+		h := newHandler(newStateNode(), testOptions{})
+		defer h.stop()
 		for i := range 200 {
 			call(h, "POST", "/leases", `{"ttl":30}`)
 			call(h, "PUT", fmt.Sprintf("/key/%d?lease=1", i), "")
@@ -81,12 +81,12 @@ func TestLeaseListingsWaitForMemory(t *testing.T) {
 // A follower holds the leader's response in its own memory.
 func TestRelayedListingWaitsForMemory(t *testing.T) {
 	t.Parallel()
-	leader := serve(t, newStateNode(), Options{})
+	leader := serve(t, newStateNode(), testOptions{})
 	for range 200 {
 		callServer(t, "POST", leader.URL+"/leases", `{"ttl":30}`)
 	}
-	h := New(newFake("n2").follow(at("n1", leader)), Options{})
-	defer h.Close()
+	h := newHandler(newFake("n2").follow(at("n1", leader)), testOptions{})
+	defer h.stop()
 	if w := call(h, "GET", "/leases?consistency=leader", ""); w.Code != 200 {
 		t.Fatalf("got %d %s", w.Code, w.Body)
 	}

@@ -20,9 +20,9 @@ import (
 // HTTP, with each level in turns. An operation is a turn of every level.
 func BenchmarkReadLevels(b *testing.B) {
 	const clients, each = 64, 10
-	h := New(benchCluster(b), Options{})
+	h := newHandler(benchCluster(b), testOptions{})
 	s := httptest.NewServer(h)
-	b.Cleanup(func() { s.Close(); h.Close() })
+	b.Cleanup(func() { s.Close(); h.stop() })
 	url := s.URL
 	transport := &http.Transport{MaxIdleConnsPerHost: clients}
 	defer transport.CloseIdleConnections()

@@ -12,7 +12,7 @@ import (
 // times only the handler.
 func BenchmarkRequestLimits(b *testing.B) {
 	const each = 1000
-	off, on := New(newStateNode(), Options{}), New(newStateNode(), Options{})
+	off, on := newHandler(newStateNode(), testOptions{}), newHandler(newStateNode(), testOptions{})
 	call(on, "PATCH", "/settings", `{"max_requests_per_second":1000000000,"max_requests_at_once":1000}`)
 	var took [2]time.Duration
 	for b.Loop() {

@@ -42,8 +42,8 @@ func callFrom(h http.Handler, from, method, target string, headers ...string) *h
 // unaffected.
 func TestRequestsPerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // or a slow machine would send less in a second
-		h := New(newStateNode(), Options{})
-		defer h.Close()
+		h := newHandler(newStateNode(), testOptions{})
+		defer h.stop()
 		if w := call(h, "PATCH", "/settings", `{"max_requests_per_second":2}`); w.Code != 200 {
 			t.Fatal(w.Body)
 		}
@@ -85,7 +85,7 @@ func TestRequestsAtOnce(t *testing.T) {
 		<-end
 		return fsm.Result{}, nil
 	}
-	s := serve(t, n, Options{})
+	s := serve(t, n, testOptions{})
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer close(end)
@@ -115,7 +115,7 @@ func TestRequestsAtOnce(t *testing.T) {
 func TestStreamIsLimited(t *testing.T) {
 	n := newFake("n1")
 	n.limits = fsm.Limits{Key: 100, Value: 100, Operations: 1, RequestsAtOnce: 2}
-	s := serve(t, n, Options{})
+	s := serve(t, n, testOptions{})
 	c := openStream(t, s)
 	do := func(method string) *mux.Result {
 		t.Helper()
@@ -228,7 +228,7 @@ func wantNothingReserved(t *testing.T, h *Handler) {
 func TestUploadsAreBounded(t *testing.T) {
 	t.Parallel()
 	n := newStateNode()
-	h := New(n, Options{Memory: 1}) // the minimum
+	h := newHandler(n, testOptions{Memory: 1}) // the minimum
 	s := serveHandler(t, h)
 	const size = 1 << 20
 	fits := int(h.memory.limit / size)
@@ -282,7 +282,7 @@ func waitUntil(t *testing.T, what string, holds func() bool) {
 // Streams stay within the memory limit, and lose no operation.
 func TestStreamsAreBounded(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{Memory: 1})
+	h := newHandler(n, testOptions{Memory: 1})
 	s := serveHandler(t, h)
 	value := bytes.Repeat([]byte{1}, 1<<20)
 	var writing sync.WaitGroup
@@ -310,7 +310,7 @@ func TestResultsAreBounded(t *testing.T) {
 		{Method: "GET", Target: "/keys"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			h := New(newStateNode(), Options{Memory: 1})
+			h := newHandler(newStateNode(), testOptions{Memory: 1})
 			send(h, "PUT", "/key/a", "", strings.Repeat("v", 1<<20))
 			conn := serveInBubble(t, h).listen.dial()
 			defer conn.Close()
@@ -350,7 +350,7 @@ func TestUnpackedValuesAreBounded(t *testing.T) {
 	packed, _, _ := state.Get([]byte("k"))
 	n.keys["packed"] = node.Read{Found: true, Value: packed.Value}
 	n.keys["plain"] = node.Read{Found: true, Value: fsm.ValueOf(make([]byte, 1<<20))}
-	h := New(n, Options{Memory: 1})
+	h := newHandler(n, testOptions{Memory: 1})
 	if !h.memory.free.TryAcquire(h.memory.limit) {
 		t.Fatal("it is held already")
 	}
@@ -371,7 +371,7 @@ func TestLargeAnswersAreBounded(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	n.keys["a"] = node.Read{Found: true, Value: fsm.ValueOf(make([]byte, 1<<20))}
-	h := New(n, Options{Memory: 1})
+	h := newHandler(n, testOptions{Memory: 1})
 	if !h.memory.free.TryAcquire(h.memory.limit) {
 		t.Fatal("it is held already")
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 func TestListKeys(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	item := func(key, value string, revision int) string {
 		return fmt.Sprintf(`{"key":%q,"value":%q,"create_revision":%d,"mod_revision":%[3]d,"version":1,"lease":""}`, key, value, revision)
 	}
@@ -52,7 +52,7 @@ func TestListKeys(t *testing.T) {
 
 // The newest keys are listed without reading the older ones.
 func TestNewestKeys(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	for _, key := range []string{"q/9", "q/10", "other", "q/11"} {
 		send(h, "PUT", "/key/"+key, "", "v")
 	}
@@ -81,7 +81,7 @@ func TestNewestKeys(t *testing.T) {
 // The pages of a listing show one revision, whatever is written meanwhile.
 func TestPages(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	var want []string
 	for i := range 25 {
 		want = append(want, fmt.Sprintf("k/%02d\xff", i))
@@ -120,7 +120,7 @@ func TestPageOfLargeValues(t *testing.T) {
 
 func TestCompactedRevision(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	one := uint64(1)
 	n.state.Apply(1, 7, []*pbCommand{command.Configure(&pbSettings{HistoryRevisions: &one})})
 	for range 200 {
@@ -135,7 +135,7 @@ func TestCompactedRevision(t *testing.T) {
 }
 
 func TestBadListings(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	cursorOfB := cursor{1, fsm.Range{From: "b/2", To: "b0"}}.String()
 	send(h, "PUT", "/key/b/1", "", "1")
 	if w := call(h, "GET", "/keys?prefix=b/&rev=1&cursor="+cursorOfB, ""); w.Code != 200 {
@@ -223,7 +223,7 @@ func listFolder(t *testing.T, h *Handler, query string) (names []string) {
 }
 
 func TestFolders(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	for _, key := range []string{"a", "a/1", "a/2/x", "a/2/y", "a/3", "a/4", "a/5", "a/6/", "a0", "b//c", "b/d", "gone/1", "\xff/1", "\xff/2"} {
 		send(h, "PUT", "/key/"+url.PathEscape(key), "", "v")
 	}
@@ -267,8 +267,8 @@ func (n busyNode) State() *fsm.State {
 func TestFoldersWhileKeysAreWritten(t *testing.T) {
 	writes := 0
 	n := busyNode{newKeepingNode("n1"), new(int), &writes}
-	h := New(n, Options{})
-	defer h.Close()
+	h := newHandler(n, testOptions{})
+	defer h.stop()
 	send(h, "PUT", "/key/a/1", "", "")
 	n.write("old")
 	*n.reads, writes = 0, 3
@@ -299,8 +299,8 @@ func (n keepingNode) write(value string) {
 func TestListingKeepsItsRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newKeepingNode("n1")
-		h := New(n, Options{})
-		defer h.Close()
+		h := newHandler(n, testOptions{})
+		defer h.stop()
 		n.write("old")
 		page := func(cursor string) (next string, values string) {
 			t.Helper()
@@ -342,8 +342,8 @@ func TestListingKeepsItsRevision(t *testing.T) {
 func TestFinishedListingReleasesRevision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newKeepingNode("n1")
-		h := New(n, Options{})
-		defer h.Close()
+		h := newHandler(n, testOptions{})
+		defer h.stop()
 		n.write("old")
 		w := call(h, "GET", "/keys?limit=9", "")
 		var page api.Keys
@@ -365,7 +365,7 @@ func TestFinishedListingReleasesRevision(t *testing.T) {
 // A node that did not serve the first page fetches later pages from the one that did.
 func TestListingContinuesAtAnotherNode(t *testing.T) {
 	one, other := newKeepingNode("n1"), newKeepingNode("n2")
-	began, goesOn := serve(t, one, Options{}), serve(t, other, Options{})
+	began, goesOn := serve(t, one, testOptions{}), serve(t, other, testOptions{})
 	one.write("old")
 	other.write("old")
 	_, body := callServer(t, "GET", began.URL+"/keys?limit=3", "")
@@ -397,8 +397,8 @@ func TestSilentMembersDoNotDelayListing(t *testing.T) {
 		for _, id := range []string{"old1", "old2", "old3", "n1", "spare"} {
 			other.members = append(other.members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: id + ":80"}})
 		}
-		keeper := serveInBubble(t, New(one, Options{}))
-		h := New(other, Options{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+		keeper := serveInBubble(t, newHandler(one, testOptions{}))
+		h := newHandler(other, testOptions{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			switch addr {
 			case "n1:80":
 				return keeper.dial(ctx, network, addr)
@@ -408,7 +408,7 @@ func TestSilentMembersDoNotDelayListing(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}})
-		defer h.Close()
+		defer h.stop()
 		began := time.Now()
 		w := call(h, "GET", "/keys?cursor="+cursor{10, fsm.Range{From: "4"}}.String(), "")
 		if took := time.Since(began); w.Code != http.StatusOK || took > time.Second {

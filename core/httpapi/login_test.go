@@ -240,24 +240,24 @@ func TestPasswordsStaySecret(t *testing.T) {
 // Access can be enforced only if nodes authenticate each other and a user could undo it.
 func TestEnablingAccessControl(t *testing.T) {
 	for name, c := range map[string]struct {
-		prepare func(s *secured, o *Options)
+		prepare func(s *secured, o *testOptions)
 		code    string
 	}{
-		"without certificates of nodes": {func(_ *secured, o *Options) { o.PeerNode = nil }, api.CodeNotSecured},
-		"without passwords":             {func(_ *secured, o *Options) { o.Credentials = nil }, api.CodeNotSecured},
-		"with a root who has no way in": {func(s *secured, _ *Options) {
+		"without certificates of nodes": {func(_ *secured, o *testOptions) { o.PeerNode = nil }, api.CodeNotSecured},
+		"without passwords":             {func(_ *secured, o *testOptions) { o.Credentials = nil }, api.CodeNotSecured},
+		"with a root who has no way in": {func(s *secured, _ *testOptions) {
 			s.change(t, command.RevokeTokens(s.Access().Tokens()[0].GetId()))
 		}, api.CodeNoRoot},
-		"without root": {func(s *secured, _ *Options) { s.change(t, command.DeleteUser("root")) }, api.CodeNoRoot},
-		"as it is":     {func(*secured, *Options) {}, ""},
+		"without root": {func(s *secured, _ *testOptions) { s.change(t, command.DeleteUser("root")) }, api.CodeNoRoot},
+		"as it is":     {func(*secured, *testOptions) {}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSecured(t)
 			s.change(t, command.Enforce(false))
 			o := s.options(s.stateNode)
 			c.prepare(s, &o)
-			h := New(s.stateNode, o)
-			defer h.Close()
+			h := newHandler(s.stateNode, o)
+			defer h.stop()
 			w := call(h, "PATCH", "/access", `{"enforced":true}`)
 			if c.code != "" {
 				wantProblem(t, w.Code, w.Header(), w.Body.String(), 409, c.code)
@@ -391,8 +391,8 @@ func TestTokenUsesWaitForALeader(t *testing.T) {
 		n.state.ApplyEntry(entryOf(2, command.AddToken(&commandpb.Token{User: root, Kind: commandpb.Token_KIND_PROGRAM, SecretHash: []byte("x")})), nil)
 		n.proposals = make([]*commandpb.Command, 2)
 		checker := credentials.NewChecker(credentials.Config{Rules: n.Access})
-		h := New(n, Options{Credentials: checker})
-		defer h.Close()
+		h := newHandler(n, testOptions{Credentials: checker})
+		defer h.stop()
 		at := time.Now()
 		checker.Used(2, at)
 		time.Sleep(time.Minute)
@@ -490,8 +490,8 @@ func TestCookieNames(t *testing.T) {
 
 // During an upgrade, an older leader answers a forwarded login with the token in a cookie.
 func TestCookiesOfTheLeaderAreDropped(t *testing.T) {
-	h, w := New(newFake("n1"), Options{}), httptest.NewRecorder()
-	defer h.Close()
+	h, w := newHandler(newFake("n1"), testOptions{}), httptest.NewRecorder()
+	defer h.stop()
 	fields := mux.FieldsOf(http.Header{"Set-Cookie": {"keyval-c1=token"}})
 	h.relayResponse(&response{ResponseWriter: w}, node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
 	if got := w.Header()["Set-Cookie"]; got != nil {

@@ -34,11 +34,11 @@ func TestWrappedNodeKeepsAccessControl(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					var o Options
+					var o testOptions
 					if tt.credentials {
 						o.Credentials = credentials.NewChecker(credentials.Config{Rules: n.Access})
 					}
-					return n, New(tt.wrap(n), o)
+					return n, newHandler(tt.wrap(n), o)
 				}
 				n, h := start()
 				time.Sleep(time.Minute) // until it leads
@@ -55,7 +55,7 @@ func TestWrappedNodeKeepsAccessControl(t *testing.T) {
 						t.Errorf("%s without credentials: got %d %s, want 401", method, w.Code, w.Body)
 					}
 				}
-				h.Close()
+				h.stop()
 				_ = n.Close()
 
 				// Until it has caught up, a node has rules that admit everyone.
@@ -64,7 +64,7 @@ func TestWrappedNodeKeepsAccessControl(t *testing.T) {
 				if w := call(h, "GET", "/settings", ""); w.Code != http.StatusServiceUnavailable || n.CaughtUp() {
 					t.Errorf("before it has caught up: got %d %s, want 503", w.Code, w.Body)
 				}
-				h.Close()
+				h.stop()
 				_ = n.Close()
 			})
 		})

@@ -225,8 +225,8 @@ func auditedTarget(res *resource, r *http.Request) string {
 // audit logs the outcome of a request that was refused, or that tried to change membership, access
 // rules or settings.
 func (h *Handler) audit(w *response, r *http.Request) {
-	managed := h.opts.Audit != nil && isAdminRequest(w.resource, r) && !w.readOnly
-	if h.opts.Audit == nil || w.status < http.StatusBadRequest && !managed {
+	managed := h.service.Audits() && isAdminRequest(w.resource, r) && !w.readOnly
+	if !h.service.Audits() || w.status < http.StatusBadRequest && !managed {
 		return
 	}
 	e := audit.Event{Request: r.Method + " " + auditedTarget(w.resource, r), Status: w.status, Code: w.code}

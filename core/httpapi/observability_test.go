@@ -26,10 +26,10 @@ import (
 // A route is a path template, so clients cannot create label values by choosing keys.
 func TestRequestsAreObserved(t *testing.T) {
 	var got []string
-	h := New(newStateNode(), Options{Observe: func(route string, status int, _ time.Duration) {
+	h := newHandler(newStateNode(), testOptions{Observe: func(route string, status int, _ time.Duration) {
 		got = append(got, fmt.Sprintf("%d %s", status, route))
 	}})
-	defer h.Close()
+	defer h.stop()
 	var want []string
 	for _, c := range []struct{ method, target, want string }{
 		{"GET", "/key/a", "404 /key/{key}"},
@@ -49,9 +49,9 @@ func TestRequestsAreObserved(t *testing.T) {
 }
 
 func TestActivity(t *testing.T) {
-	at1 := New(newStateNode(), Options{Now: func() time.Time { return time.Unix(1000, 0) }})
+	at1 := newHandler(newStateNode(), testOptions{Now: func() time.Time { return time.Unix(1000, 0) }})
 	leader := serveHandler(t, at1)
-	at2 := New(newFake("n2").follow(at("n1", leader)), Options{})
+	at2 := newHandler(newFake("n2").follow(at("n1", leader)), testOptions{})
 	follower := serveHandler(t, at2)
 
 	streamed := openStream(t, leader)
@@ -142,9 +142,9 @@ func (d *traced) trace() *Trace {
 // A traced request propagates its trace to the leader, and others do not.
 func TestTrace(t *testing.T) {
 	var atLeader, atFollower traced
-	leader := serve(t, newStateNode(), Options{Trace: atLeader.trace()})
+	leader := serve(t, newStateNode(), testOptions{Trace: atLeader.trace()})
 	follower := newFake("n2").follow(at("n1", leader))
-	s := serve(t, follower, Options{Trace: atFollower.trace()})
+	s := serve(t, follower, testOptions{Trace: atFollower.trace()})
 	ask := func(method, target, parent string) {
 		t.Helper()
 		r, err := http.NewRequest(method, s.URL+target, strings.NewReader(bodyOf[method]))
@@ -177,7 +177,7 @@ func TestTrace(t *testing.T) {
 	atLeader.expect(t)
 
 	// A handler that still had a connection to a closed leader might send on it, with an unknown outcome.
-	s = serve(t, follower, Options{Trace: atFollower.trace(), Dial: refuseConn})
+	s = serve(t, follower, testOptions{Trace: atFollower.trace(), Dial: refuseConn})
 	ask(http.MethodPut, "/key/a", "p")
 	atFollower.expect(t, "p PUT /key/{key}", 0, true, TraceEnd{Status: http.StatusServiceUnavailable, Code: api.CodeLeaderUnreachable})
 }
@@ -185,7 +185,7 @@ func TestTrace(t *testing.T) {
 // On a stream, only sampled operations are served individually and traced.
 func TestTraceOnStream(t *testing.T) {
 	var told traced
-	c := openStream(t, serve(t, newStateNode(), Options{Trace: told.trace()}))
+	c := openStream(t, serve(t, newStateNode(), testOptions{Trace: told.trace()}))
 	for _, fields := range []mux.Fields{nil, mux.Fields(nil).With("Traceparent", "p")} {
 		o := &mux.Operation{Method: http.MethodPut, Target: "/key/a", Fields: fields}
 		if r, err := c.Do(t.Context(), o, time.Time{}); err != nil || r.Status != http.StatusOK {
@@ -220,10 +220,10 @@ func (l *lines) take() []string {
 // audited gives each of the two nodes of s its own audit log.
 func (s *secured) audited(t *testing.T) (atLeader, elsewhere *lines) {
 	t.Helper()
-	serveWith := func(n Node, o Options) (*httptest.Server, *lines) {
+	serveWith := func(n Node, o testOptions) (*httptest.Server, *lines) {
 		l := &lines{}
 		o.Audit = audit.New(slog.New(audit.NewJSON(l)))
-		return serveHandler(t, New(n, o)), l
+		return serveHandler(t, newHandler(n, o)), l
 	}
 	s.atLeader, atLeader = serveWith(s.stateNode, s.options(s.stateNode))
 	s.follower.follow(at("n1", s.atLeader))
@@ -295,7 +295,7 @@ func TestAudit(t *testing.T) {
 
 func TestOnlyRoutineWritesAreNotAudited(t *testing.T) {
 	var got []string
-	for path, res := range New(newStateNode(), Options{}).routes.named() {
+	for path, res := range newHandler(newStateNode(), testOptions{}).routes.named() {
 		for method := range strings.SplitSeq(res.allow, ", ") {
 			if r := httptest.NewRequest(method, path, nil); !isRead(r) && !isAdminRequest(res, r) {
 				got = append(got, path+" "+method)
@@ -387,7 +387,7 @@ func TestAuditKnowsEachField(t *testing.T) {
 	if err := json.Unmarshal(openAPI, &d); err != nil {
 		t.Fatal(err)
 	}
-	looked, routes := 0, New(newStateNode(), Options{}).routes.named()
+	looked, routes := 0, newHandler(newStateNode(), testOptions{}).routes.named()
 	for path, calls := range d.Paths {
 		for method, c := range calls {
 			if path == "/settings" || !isAdminRequest(routes[path], httptest.NewRequest(strings.ToUpper(method), path, nil)) {

@@ -39,8 +39,8 @@ func TestOrderOfSteps(t *testing.T) {
 		{"referral before read", Reject, elsewhere, "GET", "/key/a?consistency=leader", "", api.CodeNotLeader},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := New(newFake("n1").follow(c.leader), Options{Forward: c.mode})
-			defer h.Close()
+			h := newHandler(newFake("n1").follow(c.leader), testOptions{Forward: c.mode})
+			defer h.stop()
 			if w := call(h, c.method, c.target, c.body); !strings.Contains(w.Body.String(), `"code":"`+c.want+`"`) {
 				t.Errorf("got %d %s, want the code %s", w.Code, w.Body, c.want)
 			}
@@ -50,8 +50,8 @@ func TestOrderOfSteps(t *testing.T) {
 
 // BenchmarkPipeline times only the handler, on a node that does no work.
 func BenchmarkPipeline(b *testing.B) {
-	h := New(acceptingNode{benchNode{newFake("n1")}}, Options{})
-	defer h.Close()
+	h := newHandler(acceptingNode{benchNode{newFake("n1")}}, testOptions{})
+	defer h.stop()
 	for _, c := range []struct{ name, method, target, body string }{
 		{"post", "POST", "/key", `{"user1":"value"}`},
 		{"put", "PUT", "/key/user1", "value"},

@@ -14,8 +14,8 @@ import (
 )
 
 func TestQuotas(t *testing.T) {
-	h := New(newStateNode(), Options{})
-	defer h.Close()
+	h := newHandler(newStateNode(), testOptions{})
+	defer h.stop()
 	for _, step := range []struct {
 		method, target, body string
 		status               int

@@ -30,7 +30,7 @@ func withKeys(keys map[string]string) *fakeNode {
 }
 
 func TestGetKey(t *testing.T) {
-	h := New(withKeys(map[string]string{"user1": "batman", "empty": "", "odd": "\"\\\n\x01<é", "\xff": "\xfe", "bin": "\x80"}), Options{})
+	h := newHandler(withKeys(map[string]string{"user1": "batman", "empty": "", "odd": "\"\\\n\x01<é", "\xff": "\xfe", "bin": "\x80"}), testOptions{})
 	for name, c := range map[string]struct {
 		target, body string
 		headers      map[string]string
@@ -61,7 +61,7 @@ func TestGetKey(t *testing.T) {
 
 func TestGetKeyBytes(t *testing.T) {
 	value := strings.Repeat("\x80x", 5000)
-	h := New(withKeys(map[string]string{"k": value}), Options{})
+	h := newHandler(withKeys(map[string]string{"k": value}), testOptions{})
 	for accept, raw := range map[string]bool{
 		"application/octet-stream":                         true,
 		"text/html, application/octet-stream;q=0.9":        true,
@@ -88,7 +88,7 @@ func TestGetKeyBytes(t *testing.T) {
 }
 
 func TestGetKeyMissing(t *testing.T) {
-	h := New(withKeys(nil), Options{})
+	h := newHandler(withKeys(nil), testOptions{})
 	w := call(h, "GET", "/key/nobody", "")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 404, api.CodeKeyNotFound)
 	if got := w.Header().Get(api.HeaderRevision); got != "9" {
@@ -104,7 +104,7 @@ func TestGetKeyBeforeCatchingUp(t *testing.T) {
 	n := newFake("n1")
 	n.keys["a"] = node.Read{Value: fsm.ValueOf([]byte("v")), Found: true}
 	n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, node.ErrNotCaughtUp }
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	for _, key := range []string{"a", "missing"} {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/key/"+key, nil))
@@ -115,7 +115,7 @@ func TestGetKeyBeforeCatchingUp(t *testing.T) {
 }
 
 func TestGetKeyHead(t *testing.T) {
-	s := serve(t, withKeys(map[string]string{"user1": "batman", "big": strings.Repeat("x", 1<<20)}), Options{})
+	s := serve(t, withKeys(map[string]string{"user1": "batman", "big": strings.Repeat("x", 1<<20)}), testOptions{})
 	for path, status := range map[string]int{"/key/user1": 200, "/key/big": 200, "/key/none": 404, "/status": 200, "/cluster": 200, "/healthz": 200} {
 		resp, body := callServer(t, "HEAD", s.URL+path, "")
 		if resp.StatusCode != status || body != "" {
@@ -146,7 +146,7 @@ func TestAppendString(t *testing.T) {
 // The responses of one handler share header values. Middleware that appends to them must not affect
 // other responses.
 func TestSharedHeaderValues(t *testing.T) {
-	h := New(withKeys(map[string]string{"a": "b"}), Options{})
+	h := newHandler(withKeys(map[string]string{"a": "b"}), testOptions{})
 	w := call(h, "GET", "/key/a", "")
 	w.Header().Add("Cache-Control", "private")
 	w.Header().Add(api.HeaderRevision, "1")
@@ -166,7 +166,7 @@ func (w nullWriter) Write(b []byte) (int, error) { return len(b), nil }
 func (w nullWriter) WriteHeader(int)             {}
 
 func BenchmarkGetKey(b *testing.B) {
-	h := New(benchNode{newFake("n1")}, Options{})
+	h := newHandler(benchNode{newFake("n1")}, testOptions{})
 	r := httptest.NewRequest(http.MethodGet, "/key/user1", nil)
 	w := nullWriter{http.Header{}}
 	b.ReportAllocs()
@@ -191,8 +191,8 @@ var benchValue = []byte(strings.Repeat("v", 128))
 func TestRaw(t *testing.T) {
 	const page = "<script>alert(1)</script>\xff"
 	leader := newStateNode()
-	h := New(leader, Options{})
-	defer h.Close()
+	h := newHandler(leader, testOptions{})
+	defer h.stop()
 	run(t, h, []step{
 		{"PUT", "/key/a.html?raw", "Content-Type: text/html", page, 200, `{"revision":1}`, `"1"`},
 		{"GET", "/key/a.html?raw", "", "", 200, page, `"1"`},
@@ -218,8 +218,8 @@ func TestRaw(t *testing.T) {
 
 func TestRange(t *testing.T) {
 	leader := newStateNode()
-	h := New(leader, Options{})
-	defer h.Close()
+	h := newHandler(leader, testOptions{})
+	defer h.stop()
 	run(t, h, []step{
 		{"PUT", "/key/a", "Content-Type: application/x-www-form-urlencoded", "0123456789", 200, `{"revision":1}`, `"1"`},
 		{"PUT", "/key/empty", "", "", 200, `{"revision":2}`, `"2"`},
@@ -244,9 +244,9 @@ func TestRange(t *testing.T) {
 	}
 
 	// The same through a follower, and on a stream.
-	s := serve(t, leader, Options{})
-	follower := New(newFake("n2").follow(at("n1", s)), Options{})
-	defer follower.Close()
+	s := serve(t, leader, testOptions{})
+	follower := newHandler(newFake("n2").follow(at("n1", s)), testOptions{})
+	defer follower.stop()
 	w = send(follower, "GET", "/key/a?consistency=leader", acceptBytes+"\nRange: bytes=2-4", "")
 	if w.Code != http.StatusPartialContent || w.Body.String() != "234" || w.Header().Get("Content-Range") != "bytes 2-4/10" {
 		t.Errorf("through a follower: got %d %s, %v", w.Code, w.Body, w.Header())
@@ -292,7 +292,7 @@ func TestReadOptions(t *testing.T) {
 		{"min_revison=1", 0, node.ReadOptions{}, api.CodeUnsupportedParameter},
 	} {
 		n := withKeys(map[string]string{"a": "1"})
-		w := call(New(n, Options{Consistency: c.byThat}), "GET", "/key/a?"+c.query, "")
+		w := call(newHandler(n, testOptions{Consistency: c.byThat}), "GET", "/key/a?"+c.query, "")
 		if c.problem != "" {
 			wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusBadRequest, c.problem)
 			if len(n.barriers) != 0 {
@@ -326,11 +326,11 @@ func TestStaleHeader(t *testing.T) {
 	}{{0, "0"}, {1999 * time.Microsecond, "1"}, {time.Hour, "3600000"}, {node.UnknownAge, ""}} {
 		n := withKeys(map[string]string{"a": "1"})
 		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return c.age, nil }
-		w := call(New(n, Options{}), "GET", "/key/a?consistency=stale", "")
+		w := call(newHandler(n, testOptions{}), "GET", "/key/a?consistency=stale", "")
 		if got := w.Header().Get(api.HeaderStale); got != c.want || w.Code != http.StatusOK {
 			t.Errorf("%v: got %q and %d, want %q", c.age, got, w.Code, c.want)
 		}
-		if w = call(New(n, Options{}), "GET", "/key/a?consistency=linearizable", ""); w.Header().Get(api.HeaderStale) != "" {
+		if w = call(newHandler(n, testOptions{}), "GET", "/key/a?consistency=linearizable", ""); w.Header().Get(api.HeaderStale) != "" {
 			t.Errorf("a linearizable read has an age: %v", w.Header())
 		}
 	}
@@ -353,7 +353,7 @@ func TestReadFailures(t *testing.T) {
 		n := withKeys(map[string]string{"a": "1"})
 		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, c.err }
 		for level := node.ReadStale; level <= node.ReadStrong; level++ {
-			w := call(New(n, Options{}), "GET", "/key/a?consistency="+level.String(), "")
+			w := call(newHandler(n, testOptions{}), "GET", "/key/a?consistency="+level.String(), "")
 			p := wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, c.code)
 			if p.Outcome != "" || w.Header().Get("Retry-After") == "" {
 				t.Errorf("%v at %v: outcome %q, headers %v", c.err, level, p.Outcome, w.Header())
@@ -372,7 +372,7 @@ func TestReadFailuresWithoutQuorum(t *testing.T) {
 		}
 		return 0, fmt.Errorf("%w: %v", node.ErrNoLeader, silent)
 	}
-	h := New(leaderless{n}, Options{})
+	h := newHandler(leaderless{n}, testOptions{})
 	for level := node.ReadStale; level <= node.ReadStrong; level++ {
 		want := []string{"no leader for 1m0s", api.CodeNoLeader}
 		if level == node.ReadStale {
@@ -406,7 +406,7 @@ func TestReadWithoutQuorumSuggestsStale(t *testing.T) {
 			}
 			return 0, c.err
 		}
-		w := call(New(n, Options{}), "GET", "/key/a", "")
+		w := call(newHandler(n, testOptions{}), "GET", "/key/a", "")
 		if got := strings.Contains(w.Body.String(), "?consistency=stale"); got != c.want || w.Code != http.StatusServiceUnavailable {
 			t.Errorf("%v, and %v for a stale read: got %d %s, want 503 and a suggestion: %t", c.err, c.staleErr, w.Code, w.Body, c.want)
 		}
@@ -431,7 +431,7 @@ func TestClientDefaultLevel(t *testing.T) {
 		{node.ReadStale, "?consistency=linearizable", marked, node.ReadStale},
 		{node.ReadStale, "?consistency=linearizable&min_revision=0", marked, node.ReadStale},
 	} {
-		h := New(withKeys(map[string]string{"a": "1"}), Options{Consistency: c.flag})
+		h := newHandler(withKeys(map[string]string{"a": "1"}), testOptions{Consistency: c.flag})
 		headers := "Accept: " + api.TypeBytes + c.header
 		if got := send(h, "GET", "/key/a"+c.query, headers, "").Header().Get(api.HeaderConsistency); got != c.want.String() {
 			t.Errorf("%+v: a request was served at %q", c, got)
@@ -455,7 +455,7 @@ func TestMinRevisionEndsWithTheRequest(t *testing.T) {
 		<-ctx.Done()
 		return 0, node.ErrRevisionNotReached
 	}
-	w := call(New(n, Options{RequestTimeout: time.Millisecond}), "GET", "/key/a?min_revision=99", "")
+	w := call(newHandler(n, testOptions{RequestTimeout: time.Millisecond}), "GET", "/key/a?min_revision=99", "")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), http.StatusServiceUnavailable, api.CodeRevisionNotReached)
 }
 
@@ -469,7 +469,7 @@ func TestLinearizableReadTimesOut(t *testing.T) {
 			}
 			return 0, ctx.Err()
 		}
-		h := New(n, Options{RequestTimeout: time.Second})
+		h := newHandler(n, testOptions{RequestTimeout: time.Second})
 		var reads sync.WaitGroup
 		for range 100 {
 			reads.Go(func() {
@@ -491,9 +491,9 @@ func TestLinearizableReadTimesOut(t *testing.T) {
 func TestReadsReachTheLeader(t *testing.T) {
 	for _, level := range []node.Consistency{node.ReadLeader, node.ReadStrong} {
 		leader, follower := withKeys(map[string]string{"a": "\x80"}), newFake("n2")
-		ls := serve(t, leader, Options{})
+		ls := serve(t, leader, testOptions{})
 		follower.follow(at("n1", ls))
-		fs := serve(t, follower, Options{Consistency: level})
+		fs := serve(t, follower, testOptions{Consistency: level})
 		r, err := http.NewRequest(http.MethodGet, fs.URL+"/key/a?min_revision=3", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -511,7 +511,7 @@ func TestReadsReachTheLeader(t *testing.T) {
 			t.Errorf("the leader was asked for %+v, the follower for %+v", got, follower.barriers)
 		}
 
-		fs = serve(t, follower, Options{Consistency: level, Forward: Redirect})
+		fs = serve(t, follower, testOptions{Consistency: level, Forward: Redirect})
 		resp, body := callServer(t, http.MethodGet, fs.URL+"/key/a", "")
 		wantProblem(t, resp.StatusCode, resp.Header, body, http.StatusTemporaryRedirect, api.CodeNotLeader)
 		if got, want := resp.Header.Get("Location"), ls.URL+"/key/a?consistency="+level.String(); got != want {

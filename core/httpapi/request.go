@@ -265,7 +265,7 @@ func (h *Handler) checkText(w *response, r *http.Request, body []byte) ([]byte, 
 		return nil, badRequest(api.CodeMalformedJSON, "the body is UTF-16: send it as UTF-8")
 	}
 	body = bytes.TrimPrefix(body, []byte("\ufeff"))
-	if h.opts.Audit != nil && isAdminRequest(w.resource, r) {
+	if h.service.Audits() && isAdminRequest(w.resource, r) {
 		w.body = body
 	}
 	return body, nil

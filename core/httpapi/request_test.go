@@ -154,7 +154,7 @@ func FuzzDecodeWrite(f *testing.F) {
 // A client that sends a large body before it reads the response gets the error, and can reuse its
 // connection.
 func TestRefusalOfLargeBody(t *testing.T) {
-	s := serve(t, newFake("n1"), Options{})
+	s := serve(t, newFake("n1"), testOptions{})
 	conn, err := net.Dial("tcp", addr(s))
 	if err != nil {
 		t.Fatal(err)
@@ -179,7 +179,7 @@ func TestRefusalOfLargeBody(t *testing.T) {
 
 // curl stops sending a body when it gets an error, and waits for the end of the response.
 func TestRefusalEndsBeforeBody(t *testing.T) {
-	s := serve(t, newFake("n1"), Options{})
+	s := serve(t, newFake("n1"), testOptions{})
 	conn, err := net.Dial("tcp", addr(s))
 	if err != nil {
 		t.Fatal(err)
@@ -204,7 +204,7 @@ func (zeros) Read(p []byte) (int, error) {
 
 func TestJSONWithByteOrderMark(t *testing.T) {
 	n := newStateNode()
-	run(t, New(n, Options{}), []step{
+	run(t, newHandler(n, testOptions{}), []step{
 		{"POST", "/key", "", "\ufeff{\"a\":\"1\"}", 200, `{"revision":1}`, ""},
 		{"POST", "/txn", "", "\ufeff{\"success\":[{\"op\":\"delete\",\"key\":\"a\"}]}", 200, `{"revision":2,"succeeded":true,"results":[{"op":"delete","deleted":1}]}`, ""},
 		{"POST", "/key", "", "\xff\xfe{\x00\"\x00a\x00\"\x00:\x00\"\x001\x00\"\x00}\x00", 400, api.CodeMalformedJSON, ""},
@@ -215,7 +215,7 @@ func TestJSONWithByteOrderMark(t *testing.T) {
 }
 
 func TestExtraSlashes(t *testing.T) {
-	h := New(newFake("n1"), Options{})
+	h := newHandler(newFake("n1"), testOptions{})
 	for path, meant := range map[string]string{"//key/a//b": "/key/a//b", "/status/": "/status", "//keys//": "/keys"} {
 		w := call(h, http.MethodGet, path, "")
 		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 404, api.CodeNotFound); !strings.HasSuffix(p.Detail, " "+quote(meant)) {

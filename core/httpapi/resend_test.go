@@ -26,7 +26,7 @@ func TestTagIsNeverIgnored(t *testing.T) {
 	s := newSecuredState(t)
 	put := func() *commandpb.Command { return command.Write(command.Put([]byte("a"), nil)) }
 	o := s.options(s.stateNode)
-	o.Call = func(ctx context.Context, from *Caller, _ string, _ []byte) ([]byte, bool) {
+	o.Call = func(ctx context.Context, from *service.Caller, _ string, _ []byte) ([]byte, bool) {
 		_, err := from.Propose(ctx, s.stateNode, service.Proposal{Command: put()})
 		if errors.Is(err, node.ErrNoLeader) {
 			return []byte(`{"code":"no_leader"}`), true
@@ -39,7 +39,7 @@ func TestTagIsNeverIgnored(t *testing.T) {
 		}
 		return put(), func(*fsm.Result) []byte { return nil }
 	}
-	url := serveHandler(t, New(s.stateNode, o)).URL
+	url := serveHandler(t, newHandler(s.stateNode, o)).URL
 	open := func(transport *http.Transport, headers string) *mux.Conn {
 		conn, err := mux.Open(t.Context(), transport, url, headerOf(headers))
 		if err != nil {

@@ -31,12 +31,12 @@ func TestOnlyExplicitQuotaLimitsUpload(t *testing.T) {
 				t.Fatal(err, r.Err)
 			}
 		}
-		h := New(n, Options{})
+		h := newHandler(n, testOptions{})
 		dryRun, part := send(h, "POST", "/restore/1", "", `{"size":5,"dry_run":true}`), send(h, "PUT", "/restore/1?offset=0", "", "12345")
 		if (dryRun.Code == http.StatusOK) != accepted || (part.Code == http.StatusOK) != accepted {
 			t.Errorf("%v: got %s and %s, want accepted %t", c, dryRun.Body, part.Body, accepted)
 		}
-		h.Close()
+		h.stop()
 	}
 }
 
@@ -44,8 +44,8 @@ func TestOnlyExplicitQuotaLimitsUpload(t *testing.T) {
 func restoredBefore(t *testing.T) *fsm.State {
 	t.Helper()
 	n := restoringNode{newStateNode()}
-	h := New(n, Options{})
-	defer h.Close()
+	h := newHandler(n, testOptions{})
+	defer h.stop()
 	backup := call(h, "GET", "/backup", "").Body.String()
 	call(h, "PUT", "/restore/1?offset=0", backup)
 	if w := call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":%d}`, len(backup))); w.Code != http.StatusOK {
@@ -65,8 +65,8 @@ func TestRestoreWithAccessOutlastsRequestTimeout(t *testing.T) {
 				return fsm.Result{}, nil
 			}
 			n.state = restoredBefore(t)
-			h := New(n, Options{})
-			defer h.Close()
+			h := newHandler(n, testOptions{})
+			defer h.stop()
 			if w := call(h, "POST", "/restore/1", fmt.Sprintf(`{"size":1,"access":%t}`, access)); w.Code != want {
 				t.Errorf("access=%t: got %d %s, want %d", access, w.Code, w.Body, want)
 			}

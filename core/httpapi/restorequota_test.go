@@ -24,8 +24,8 @@ func TestQuotaAfterRestore(t *testing.T) {
 				t.Fatal(err, r.Err)
 			}
 		}
-		h := New(n, Options{})
-		t.Cleanup(func() { h.Close() })
+		h := newHandler(n, testOptions{})
+		t.Cleanup(func() { h.stop() })
 		return n, h
 	}
 	backup := func(quota *pbCommand, megabytes int) string {

@@ -25,7 +25,7 @@ func TestOversizedRevertIsNotProposed(t *testing.T) {
 		}
 	}
 	written := n.proposed()
-	run(t, New(n, Options{}), []step{{"POST", "/revert?prefix=a", "", `{"to_revision":0}`, 413, api.CodeRevertTooLarge, ""}})
+	run(t, newHandler(n, testOptions{}), []step{{"POST", "/revert?prefix=a", "", `{"to_revision":0}`, 413, api.CodeRevertTooLarge, ""}})
 	if got := n.proposed(); got != written {
 		t.Errorf("got %d proposals, want the %d writes", got, written)
 	}

@@ -49,8 +49,8 @@ func runVirtual(t *testing.T, http2 bool, test func(*testing.T, *virtual)) {
 		g.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, g.CheckAccessCurrent() }
 		o := g.options(g.stateNode)
 		o.PeerNode = func(r *http.Request) (string, bool) { return "n2", r.Header["Node"] != nil && !g.removed.Load() }
-		g.handler = New(g, o)
-		listen, server := newPipeListener(), NewServer(g.handler, o)
+		g.handler = newHandler(g, o)
+		listen, server := newPipeListener(), NewServer(g.handler, o.Options)
 		server.Protocols = new(http.Protocols)
 		server.Protocols.SetHTTP1(!http2)
 		server.Protocols.SetUnencryptedHTTP2(http2)
@@ -61,7 +61,7 @@ func runVirtual(t *testing.T, http2 bool, test func(*testing.T, *virtual)) {
 		var serving sync.WaitGroup
 		serving.Go(func() { _ = server.Serve(listen) })
 		defer func() {
-			g.handler.Close()
+			g.handler.stop()
 			_ = server.Close()
 			serving.Wait()
 			time.Sleep(time.Minute) // for handlers to notice

@@ -89,7 +89,7 @@ func (d described) names(in string, calls ...describedCall) []string {
 // The document has every path, with its methods, query parameters and headers,
 // and no other.
 func TestOpenAPIListsEveryCall(t *testing.T) {
-	d, h := description(), New(newStateNode(), Options{})
+	d, h := description(), newHandler(newStateNode(), testOptions{})
 	offered := h.routes.named()
 	for _, path := range []string{leaderlink.PathReadIndex, pathChecksums, leaderlink.PathTokenUse, leaderlink.PathCall} { // are for other nodes
 		delete(offered, path)
@@ -127,7 +127,7 @@ func TestNotFoundListsDocumentedPaths(t *testing.T) {
 		roots["/"+strings.Split(path, "/")[1]] = true
 	}
 	want := "keyval serves " + strings.Join(slices.Sorted(maps.Keys(roots)), ", ") + ";"
-	w := call(New(newStateNode(), Options{}), "GET", "/nothing", "")
+	w := call(newHandler(newStateNode(), testOptions{}), "GET", "/nothing", "")
 	if w.Code != http.StatusNotFound || !strings.Contains(w.Body.String(), want) {
 		t.Errorf("got %d %s, want 404 with %q", w.Code, w.Body, want)
 	}
@@ -136,7 +136,7 @@ func TestNotFoundListsDocumentedPaths(t *testing.T) {
 // Each call answers as the document says, with every parameter that it lists.
 func TestResponsesMatchOpenAPI(t *testing.T) {
 	n := newStateNode()
-	d, h := description(), New(n, Options{
+	d, h := description(), newHandler(n, testOptions{
 		Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access}), Encryption: changeable{},
 		Metrics:  http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }),
 		Diagnose: func(context.Context) api.Diagnostics { return api.Diagnostics{} },
@@ -145,7 +145,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 			return api.Timeline{Outages: []api.Outage{}, Events: []api.TimelineEvent{}, Points: []api.Point{}, Members: []api.MemberTimeline{}}
 		},
 	})
-	defer h.Close()
+	defer h.stop()
 	called, login, backup := map[string]bool{}, "", backupOf(t, fsm.New())
 	for _, c := range []struct{ method, target, headers, body string }{
 		{"POST", "/key", "Idempotency-Key: a", `{"a":"1"}`},
@@ -254,8 +254,8 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 // No call ignores what a client asks for in a body.
 func TestBodiesAreNotIgnored(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access})})
-	defer h.Close()
+	h := newHandler(n, testOptions{Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access})})
+	defer h.stop()
 	run(t, h, []step{{"PUT", "/key/1", "", "old", 200, `{"revision":1}`, `"1"`}, {"PUT", "/key/1", "", "new", 200, `{"revision":2}`, `"2"`}})
 	arguments := strings.NewReplacer("{key}", "1", "{id}", "1", "{name}", "1", "{role}", "1")
 	queries := map[string]string{"/keys": "?prefix=1", pathHistory: "?key=1", pathRevert: "?key=1"}
@@ -302,7 +302,7 @@ func TestParametersOfOtherStoresGetAdvice(t *testing.T) {
 			t.Errorf("?%s: got %v, want advice with %q", query, err, want)
 		}
 	}
-	w := call(New(newFake("n1"), Options{}), "POST", "/txn", `{"success":[{"op":"put","key":"a","value":"b","ttl":3}]}`)
+	w := call(newHandler(newFake("n1"), testOptions{}), "POST", "/txn", `{"success":[{"op":"put","key":"a","value":"b","ttl":3}]}`)
 	if got := w.Body.String(); !strings.Contains(got, "POST /leases") {
 		t.Errorf("a put with a TTL: got %s, want advice on leases", got)
 	}
@@ -407,7 +407,7 @@ func TestCrossOriginRequests(t *testing.T) {
 			r := httptest.NewRequest(call.method, "http://node0:11000"+call.path, strings.NewReader(call.body))
 			r.Header.Set(c.header, c.value)
 			w := httptest.NewRecorder()
-			New(n, Options{}).ServeHTTP(w, r)
+			newHandler(n, testOptions{}).ServeHTTP(w, r)
 			if c.refused && call.method != http.MethodGet {
 				wantProblem(t, w.Code, w.Header(), w.Body.String(), 403, api.CodeCrossOrigin)
 				if n.proposed()+len(n.joins)+len(n.removals) != 0 {

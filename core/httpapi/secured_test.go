@@ -82,8 +82,8 @@ func (c *peerConns) peerNode(r *http.Request) (string, bool) {
 	return "n2", is
 }
 
-func (s *secured) options(n Node) Options {
-	return Options{
+func (s *secured) options(n Node) testOptions {
+	return testOptions{
 		Dial: s.nodes.dial, PeerNode: s.nodes.peerNode,
 		Credentials: credentials.NewChecker(credentials.Config{Rules: n.Access}),
 	}
@@ -92,10 +92,10 @@ func (s *secured) options(n Node) Options {
 func newSecured(t testing.TB) *secured {
 	t.Helper()
 	s := newSecuredState(t)
-	leader := New(s.stateNode, s.options(s.stateNode))
+	leader := newHandler(s.stateNode, s.options(s.stateNode))
 	s.atLeader = serveHandler(t, leader)
 	s.follower.follow(at("n1", s.atLeader))
-	s.elsewhere = serveHandler(t, New(followingNode{s.follower}, s.options(s.follower)))
+	s.elsewhere = serveHandler(t, newHandler(followingNode{s.follower}, s.options(s.follower)))
 	return s
 }
 

@@ -26,7 +26,7 @@ func BenchmarkLazyRead(b *testing.B) {
 		b.Run(kind.name, func(b *testing.B) {
 			var turns []func()
 			for _, listener := range []func(net.Listener) net.Listener{func(l net.Listener) net.Listener { return l }, Listener} {
-				s := serveBehind(b, New(leader, Options{}), listener, func(h http.Handler) http.Handler { return h })
+				s := serveBehind(b, newHandler(leader, testOptions{}), listener, func(h http.Handler) http.Handler { return h })
 				turn := rawTurn(b, addr(s), kind.request, clients, each)
 				turn() // warms up
 				turns = append(turns, turn)

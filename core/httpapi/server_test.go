@@ -22,7 +22,7 @@ import (
 )
 
 func TestServerHasTimeouts(t *testing.T) {
-	h := New(newFake("n1"), Options{RequestTimeout: 20 * time.Second})
+	h := newHandler(newFake("n1"), testOptions{RequestTimeout: 20 * time.Second})
 	s := NewServer(h, h.opts)
 	if s.ReadHeaderTimeout <= 0 || s.ReadTimeout <= 0 || s.IdleTimeout <= 0 || s.MaxHeaderBytes < 3*h.node.Limits().Key {
 		t.Errorf("got %+v", s)
@@ -37,8 +37,8 @@ func TestServerHasTimeouts(t *testing.T) {
 func TestJoinOutlastsServerTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := newFake("n1")
-		ls := serveInBubble(t, New(leader, Options{}))
-		fs := serveInBubble(t, New(newFake("n2").follow(&node.Peer{ID: "n1", HTTPAddr: "n1"}), Options{Dial: ls.dial}))
+		ls := serveInBubble(t, newHandler(leader, testOptions{}))
+		fs := serveInBubble(t, newHandler(newFake("n2").follow(&node.Peer{ID: "n1", HTTPAddr: "n1"}), testOptions{Dial: ls.dial}))
 		leader.join = func(ctx context.Context, _ node.JoinRequest) (node.JoinResult, error) {
 			select {
 			case <-time.After(3 * impatience):
@@ -80,7 +80,7 @@ func serveInBubble(t *testing.T, h *Handler) bubbleServer {
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = s.Serve(s.listen) })
 	t.Cleanup(func() {
-		h.Close()
+		h.stop()
 		_ = s.Close()
 		serving.Wait()
 		time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
@@ -91,7 +91,7 @@ func serveInBubble(t *testing.T, h *Handler) bubbleServer {
 func TestSlowBody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newFake("n1")
-		conn := serveInBubble(t, New(n, Options{})).listen.dial()
+		conn := serveInBubble(t, newHandler(n, testOptions{})).listen.dial()
 		defer conn.Close()
 		_, _ = io.WriteString(conn, "POST /key HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{\"a\"")
 		answer, _ := io.ReadAll(conn) // to the end: the server closes
@@ -106,7 +106,7 @@ func TestPanic(t *testing.T) {
 	var log bytes.Buffer
 	n := newFake("n1")
 	n.propose = func(context.Context) (fsm.Result, error) { panic("boom") }
-	s := serve(t, n, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	s := serve(t, n, testOptions{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	for range 2 {
 		resp, body := callServer(t, "POST", s.URL+"/key", `{"a":"b"}`)
 		if p := wantProblem(t, resp.StatusCode, resp.Header, body, 500, api.CodeInternal); p.Outcome != "unknown" {
@@ -135,7 +135,7 @@ func TestPanicDuringResponse(t *testing.T) {
 			t.Errorf("got %v, want the connection to be cut", err)
 		}
 	}()
-	New(newFake("n1"), Options{}).ServeHTTP(brokenWriter{httptest.NewRecorder()}, httptest.NewRequest(http.MethodGet, "/healthz", nil))
+	newHandler(newFake("n1"), testOptions{}).ServeHTTP(brokenWriter{httptest.NewRecorder()}, httptest.NewRequest(http.MethodGet, "/healthz", nil))
 }
 
 // A disconnect cancels the work that is waiting for the client.
@@ -149,7 +149,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 		<-ctx.Done()
 		return fsm.Result{}, ctx.Err()
 	}
-	s := serve(t, n, Options{RequestTimeout: time.Minute})
+	s := serve(t, n, testOptions{RequestTimeout: time.Minute})
 	conn, err := net.Dial("tcp", addr(s))
 	if err != nil {
 		t.Fatal(err)
@@ -166,7 +166,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 
 // limited is a server that takes few connections.
 func limited(t *testing.T, most int) (h *Handler, address string) {
-	h = New(newStateNode(), Options{MaxConns: most})
+	h = newHandler(newStateNode(), testOptions{MaxConns: most})
 	return h, addr(serveHandler(t, h))
 }
 
@@ -249,7 +249,7 @@ func TestWatchReleasesItsConnectionSlot(t *testing.T) {
 
 // A connection that another handler hijacks and closes holds no slot.
 func TestConnectionsHijackedByOthers(t *testing.T) {
-	h := New(newStateNode(), Options{MaxConns: 8})
+	h := newHandler(newStateNode(), testOptions{MaxConns: 8})
 	s := serveBehind(t, h, Listener, func(h http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/other" {

@@ -22,7 +22,7 @@ func TestSettings(t *testing.T) {
 		return fmt.Sprintf(`{"history_revisions":100000,"history_bytes":67108864,"quota_bytes":%d,"max_key_bytes":%d,"max_value_bytes":%d,`+
 			`"max_operations":128,"idempotency_requests":100000,"idempotency_bytes":16777216,"max_sessions":10000,"max_requests_per_second":0,"max_requests_at_once":0,"remove_silent_after_seconds":0,"journal_bytes":33554432,"reserve_percent":0,"hide_compacted":0}`, quota, key, value)
 	}
-	run(t, New(newStateNode(), Options{}), []step{
+	run(t, newHandler(newStateNode(), testOptions{}), []step{
 		{"PUT", "/key/a", "", large, 413, api.CodeBodyTooLarge, ""},
 		{"PUT", "/key/a", "", large[:2<<20], 413, api.CodeValueTooLarge, ""},
 		{"PATCH", "/settings", "", `{"max_value_bytes":5242880,"max_key_bytes":3}`, 200, all(4<<30, 3, 5<<20), ""},
@@ -38,7 +38,7 @@ func TestSettings(t *testing.T) {
 
 func TestMalformedSettings(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	before := call(h, "GET", "/settings", "").Body.String()
 	for body, code := range map[string]string{
 		``:   api.CodeMalformedJSON,
@@ -80,8 +80,8 @@ func (c changeable) Authorities() string { return "authorities" }
 
 func TestEncryptionReachesItsGoal(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{Encryption: changeable{}})
-	defer h.Close()
+	h := newHandler(n, testOptions{Encryption: changeable{}})
+	defer h.stop()
 	for _, c := range []*commandpb.Command{
 		command.SetMember(&commandpb.Member{Id: "n1", Incarnation: 1, CommandVersion: 3}), command.SetMember(&commandpb.Member{Id: "n2", Incarnation: 2, CommandVersion: 3}),
 		command.EncryptionStep(commandpb.Encryption_ENCRYPTION_ACCEPTED, ""),
@@ -130,7 +130,7 @@ func TestEncryptionRefusals(t *testing.T) {
 		{nil, `{"goal":"send"}`, 409, api.CodeNotChangeable, "set when its nodes started"},
 	} {
 		n := newStateNode()
-		h := New(n, Options{Encryption: test.encryption})
+		h := newHandler(n, testOptions{Encryption: test.encryption})
 		w := call(h, "PUT", "/encryption", test.body)
 		if w.Code != test.status || !strings.Contains(w.Body.String(), test.code) || !strings.Contains(w.Body.String(), test.says) {
 			t.Errorf("%s got %d %s, want %d %s with %q", test.body, w.Code, w.Body, test.status, test.code, test.says)
@@ -138,6 +138,6 @@ func TestEncryptionRefusals(t *testing.T) {
 		if n.proposed() > 0 {
 			t.Errorf("%s: something was proposed", test.body)
 		}
-		h.Close()
+		h.stop()
 	}
 }

@@ -15,12 +15,12 @@ import (
 // extra parameter they are served as requests. One operation is a turn of each.
 func BenchmarkStream(b *testing.B) {
 	const callers, each = 64, 100
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	s := httptest.NewUnstartedServer(nil)
 	s.Config = NewServer(h, h.opts)
 	s.Start()
 	defer s.Close()
-	defer h.Close()
+	defer h.stop()
 	c, err := mux.Open(b.Context(), &http.Transport{}, s.URL, nil)
 	if err != nil {
 		b.Fatal(err)

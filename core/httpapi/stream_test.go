@@ -44,10 +44,10 @@ func openStreamAs(t *testing.T, s *httptest.Server, headers string) *mux.Conn {
 // A stream gives each operation the same response as the equivalent request, batched or not, at the
 // leader and at a follower.
 func TestStreamMatchesRequests(t *testing.T) {
-	reference := New(newStateNode(), Options{})
-	leader := serve(t, newStateNode(), Options{})
+	reference := newHandler(newStateNode(), testOptions{})
+	leader := serve(t, newStateNode(), testOptions{})
 	atLeader := openStream(t, leader)
-	atFollower := openStream(t, serve(t, newFake("n2").follow(at("n1", serve(t, newStateNode(), Options{}))), Options{}))
+	atFollower := openStream(t, serve(t, newFake("n2").follow(at("n1", serve(t, newStateNode(), testOptions{}))), testOptions{}))
 	for _, o := range []struct{ method, target, headers, body string }{
 		{"POST", "/sessions", "", ""},
 		{"PUT", "/key/a", "", "1"},
@@ -141,7 +141,7 @@ func TestMalformedStream(t *testing.T) {
 		"no path":                   (&mux.Operation{Number: 2}).Append(nil),
 	} {
 		n := newFake("n1")
-		resp, err := http.Post(serve(t, n, Options{}).URL+"/stream", "", strings.NewReader(string(good)+string(bad)+strings.Repeat("x", 100)))
+		resp, err := http.Post(serve(t, n, testOptions{}).URL+"/stream", "", strings.NewReader(string(good)+string(bad)+strings.Repeat("x", 100)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -164,7 +164,7 @@ func TestMalformedStream(t *testing.T) {
 }
 
 func TestStreamRefusesStreamingCalls(t *testing.T) {
-	c := openStream(t, serve(t, newFake("n1"), Options{}))
+	c := openStream(t, serve(t, newFake("n1"), testOptions{}))
 	for _, o := range []mux.Operation{{Method: "GET", Target: "/watch?prefix="}, {Method: "POST", Target: "/stream"}} {
 		r, err := c.Do(t.Context(), &o, time.Time{})
 		if err != nil {
@@ -178,7 +178,7 @@ func TestStreamRefusesStreamingCalls(t *testing.T) {
 func TestStreamedWriteThatFails(t *testing.T) {
 	n := newFake("n1")
 	var observed atomic.Uint64
-	h := New(n, Options{Observe: func(_ string, status int, _ time.Duration) {
+	h := newHandler(n, testOptions{Observe: func(_ string, status int, _ time.Duration) {
 		if status >= 500 {
 			observed.Add(1)
 		}
@@ -233,7 +233,7 @@ func TestClientDisconnectsFromStream(t *testing.T) {
 		}
 		conn, theirs := net.Pipe()
 		go io.Copy(io.Discard, conn) //nolint:errcheck // until it is closed
-		serveInBubble(t, New(n, Options{RequestTimeout: time.Minute})).listen.conns <- tcpPipe{theirs}
+		serveInBubble(t, newHandler(n, testOptions{RequestTimeout: time.Minute})).listen.conns <- tcpPipe{theirs}
 		all := (&mux.Operation{Number: 1, Method: "POST", Target: "/key", Body: []byte(`{"a":"b"}`)}).Append(nil)
 		_, _ = fmt.Fprintf(conn, "POST /stream HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(all), all)
 		<-begun
@@ -251,7 +251,7 @@ func TestStreamAtShutdown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, release := newFake("n1"), make(chan struct{})
 		n.propose = func(context.Context) (fsm.Result, error) { <-release; return fsm.Result{Revision: 1}, nil }
-		h := New(n, Options{})
+		h := newHandler(n, testOptions{})
 		s := serveInBubble(t, h)
 		s.RegisterOnShutdown(h.EndStreams)
 		c, err := mux.Open(t.Context(), &http.Transport{DialContext: s.dial}, "http://n1", nil)
@@ -285,7 +285,7 @@ func TestStreamAtShutdown(t *testing.T) {
 // A stream outlasts the server's timeouts, and ends when it is idle.
 func TestStreamOutlastsServerTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveInBubble(t, New(newFake("n1"), Options{}))
+		s := serveInBubble(t, newHandler(newFake("n1"), testOptions{}))
 		c, err := mux.Open(t.Context(), &http.Transport{DialContext: s.dial}, "http://n1", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -303,7 +303,7 @@ func TestStreamOutlastsServerTimeouts(t *testing.T) {
 
 // If the node ends a stream, the rest of its body must not be served as another request.
 func TestStreamIsTheLastRequestOfItsConnection(t *testing.T) {
-	s := serve(t, newFake("n1"), Options{})
+	s := serve(t, newFake("n1"), testOptions{})
 	resp, err := s.Client().Post(s.URL+pathStream, mux.Type, http.NoBody)
 	if err != nil {
 		t.Fatal(err)

@@ -22,8 +22,8 @@ func echoTimeline(_ context.Context, q api.TimelineQuery, hidden []string) api.T
 }
 
 func TestTimelinePeriod(t *testing.T) {
-	h := New(newStateNode(), Options{Timeline: echoTimeline, Now: func() time.Time { return time.Unix(10_000, 0) }})
-	defer h.Close()
+	h := newHandler(newStateNode(), testOptions{Timeline: echoTimeline, Now: func() time.Time { return time.Unix(10_000, 0) }})
+	defer h.stop()
 	for query, want := range map[string][2]int64{
 		"":                                {6400, 10_000},
 		"until=5000":                      {1400, 5000},
@@ -86,7 +86,7 @@ func TestLostWrites(t *testing.T) {
 		lost = nil
 	}
 	n := newFake("n1")
-	h := New(n, Options{OnLostWrite: func(code string, refused bool) {
+	h := newHandler(n, testOptions{OnLostWrite: func(code string, refused bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		lost = append(lost, fmt.Sprint(code, " ", refused))

@@ -19,7 +19,7 @@ type (
 )
 
 func TestTxn(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	const account = `"compare":[{"key":"a","target":"value","op":"=","value":"1"},{"key":"b","target":"exists","op":"=","value":false},{"key":"a","target":"version","op":"<","value":2}]`
 	run(t, h, []step{
 		{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`},
@@ -43,7 +43,7 @@ func TestTxn(t *testing.T) {
 func TestBulkTxn(t *testing.T) {
 	const bulk, write = "/txn?bulk=true", `{"op":"delete","key":"a"},`
 	many := `{"compare":[{"key":"b","target":"exists","op":"=","value":false}],"success":[` + strings.Repeat(write, 5000) + `{"op":"put","key":"b","value":"1"}]}`
-	run(t, New(newStateNode(), Options{}), []step{
+	run(t, newHandler(newStateNode(), testOptions{}), []step{
 		{"POST", "/txn", "", many, 413, api.CodeTooManyOperations, ""},
 		{"POST", bulk, "", many, 200, `{"revision":1,"succeeded":true,"results":[]}`, ""},
 		{"POST", bulk, "", many, 200, `{"revision":1,"succeeded":false,"results":[]}`, ""},
@@ -55,7 +55,7 @@ func TestBulkTxn(t *testing.T) {
 
 // A transaction can return previous values, and read and compare ranges.
 func TestTxnReturnsRangesAndPreviousValues(t *testing.T) {
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	item := func(key, value string, created, modified, version int) string {
 		return fmt.Sprintf(`{"key":%q,"value":%q,"create_revision":%d,"mod_revision":%d,"version":%d,"lease":""}`, key, value, created, modified, version)
 	}
@@ -124,7 +124,7 @@ func TestBadTxns(t *testing.T) {
 	} {
 		n := newStateNode()
 		n.limits = fsm.Limits{Key: 4096, Value: 1000, Operations: 128}
-		w := call(New(n, Options{MaxBody: 10_000}), "POST", "/txn", body)
+		w := call(newHandler(n, testOptions{MaxBody: 10_000}), "POST", "/txn", body)
 		if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), want.status, want.code); p.Code != want.code || len(p.Detail) > 400 {
 			t.Errorf("%.80s: %+v", body, p)
 		}
@@ -132,7 +132,7 @@ func TestBadTxns(t *testing.T) {
 			t.Errorf("%.80s: it was proposed", body)
 		}
 	}
-	run(t, New(newStateNode(), Options{}), []step{
+	run(t, newHandler(newStateNode(), testOptions{}), []step{
 		{"POST", "/txn?rev=1", "", `{}`, 400, api.CodeUnsupportedParameter, ""},
 		{"GET", "/txn", "", "", 405, api.CodeMethodNotAllowed, ""},
 	})
@@ -145,7 +145,7 @@ func nestedTxn(depth int, operation string) string {
 
 func TestTxnNestedTooDeeplyNamesTheLimit(t *testing.T) {
 	const get = `{"op":"get","key":"a"}`
-	h := New(newStateNode(), Options{})
+	h := newHandler(newStateNode(), testOptions{})
 	if w := call(h, "POST", "/txn", nestedTxn(5, get)); w.Code != 200 {
 		t.Errorf("at the limit: got %d %s", w.Code, w.Body)
 	}
@@ -223,7 +223,7 @@ func TestKeyValueJSON(t *testing.T) {
 // A read-only transaction needs no log entry, and any node serves it.
 func TestReadOnlyTxn(t *testing.T) {
 	n := newStateNode()
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	run(t, h, []step{{"PUT", "/key/a", "", "1", 200, `{"revision":1}`, `"1"`}})
 	written := len(n.proposals)
 	n.leader = &node.Peer{ID: "n2", HTTPAddr: "127.0.0.1:1"} // unreachable

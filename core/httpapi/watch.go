@@ -133,7 +133,7 @@ func (h *Handler) watchFailure(err error) *failure {
 	case errors.Is(err, watch.ErrOverShare):
 		return f.withDetail("this client holds most of the watches that this node allows, and the rest are kept for others: close some, or ask another node")
 	case errors.Is(err, watch.ErrTooMany):
-		return f.withDetail(fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.opts.MaxWatches))
+		return f.withDetail(fmt.Sprintf("this node has reached its limit of %d watches, or of their memory: close some, or ask another node", h.service.MaxWatches()))
 	case errors.As(err, new(*fsm.CompactedError)):
 		return f.withDetail(err.Error() + ": this watch has missed earlier changes" + AdviceReadAgain + resyncAdvice)
 	}

@@ -81,12 +81,12 @@ func watchMany(b *testing.B, s *httptest.Server, watches int, query func(i int) 
 
 func serveBench(b *testing.B) (*Handler, *httptest.Server) {
 	n := diskNode{newFed(), b}
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	s := httptest.NewUnstartedServer(nil)
 	s.Config = NewServer(h, h.opts)
 	s.Start()
 	b.Cleanup(func() {
-		h.Close()
+		h.stop()
 		s.CloseClientConnections()
 		s.Close()
 	})

@@ -63,12 +63,12 @@ type watched struct {
 	client  *http.Client
 }
 
-func watchBubble(t *testing.T, o Options, test func(t *testing.T, s *watched)) {
+func watchBubble(t *testing.T, o testOptions, test func(t *testing.T, s *watched)) {
 	synctest.Test(t, func(t *testing.T) {
 		o.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 		n := newFed()
-		s := &watched{fedNode: n, handler: New(n, o), listen: newPipeListener()}
-		s.server = NewServer(s.handler, o)
+		s := &watched{fedNode: n, handler: newHandler(n, o), listen: newPipeListener()}
+		s.server = NewServer(s.handler, o.Options)
 		s.server.RegisterOnShutdown(s.handler.EndStreams)
 		dial := func(context.Context, string, string) (net.Conn, error) { return s.listen.dial(), nil }
 		transport := &http.Transport{DialContext: dial, DisableKeepAlives: true}
@@ -76,7 +76,7 @@ func watchBubble(t *testing.T, o Options, test func(t *testing.T, s *watched)) {
 		var serving sync.WaitGroup
 		serving.Go(func() { _ = s.server.Serve(s.listen) })
 		defer func() {
-			s.handler.Close()
+			s.handler.stop()
 			_ = s.server.Close()
 			serving.Wait()
 			time.Sleep(time.Second) // net/http lingers after a request whose body was cut off
@@ -164,7 +164,7 @@ func progress(id string, revision uint64) message {
 
 // A client that loses its connection after any event, or between polls, resumes with the next one.
 func TestWatchResumesAtEveryEvent(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		write := []*commandpb.Command{
 			command.Write(command.Put([]byte("a/1"), []byte("1")), command.Put([]byte("b"), nil), command.Put([]byte("a/2"), []byte("<\n>"))),
 			command.Write(command.Put([]byte("a"), []byte("\xff"))),
@@ -225,7 +225,7 @@ func TestQuietWatchOutlivesHistory(t *testing.T) {
 	} {
 		for _, query := range []string{"key=quiet", "prefix=q", "from=p&to=r"} {
 			t.Run(name+" "+query, func(t *testing.T) {
-				watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+				watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 					s.Apply(t, command.Configure(settings))
 					busy, stream := s.watch(t, "prefix=other", ""), s.watch(t, query, "")
 					stream.want(progress("0", 0))
@@ -247,7 +247,7 @@ func TestQuietWatchOutlivesHistory(t *testing.T) {
 
 // A watch whose client reads slowly survives the compaction of other keys' history.
 func TestSlowWatchOutlivesHistoryOfOthers(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 5)
 		stream := s.watch(t, "prefix=q", "")
 		stream.want(progress("0", 0))
@@ -284,10 +284,10 @@ func (n lateNode) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Even
 
 // A watch may begin where the history is just about to end.
 func TestWatchStartsAtOldestRevision(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 10)
-		h := New(lateNode{s.fedNode, t}, Options{})
-		defer h.Close()
+		h := newHandler(lateNode{s.fedNode, t}, testOptions{})
+		defer h.stop()
 		s.server.Handler = h
 		for _, want := range [][]string{nil, {"put"}} {
 			synctest.Wait() // until the watch before has ended, whose reads write too
@@ -307,7 +307,7 @@ func TestWatchStartsAtOldestRevision(t *testing.T) {
 }
 
 func TestWatchOfLostHistory(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 10)
 		stream := s.watch(t, "prefix=", "")
 		stream.want(progress("0", 0))
@@ -343,7 +343,7 @@ func TestWatchOfLostHistory(t *testing.T) {
 
 // A client that does not read is disconnected, and delays no other.
 func TestSlowWatch(t *testing.T) {
-	watchBubble(t, Options{MaxWatches: 2}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{MaxWatches: 2}, func(t *testing.T, s *watched) {
 		slow, quick := s.watch(t, "key=a", ""), s.watch(t, "key=a", "")
 		w := call(s.handler, "GET", "/watch?key=a", "")
 		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeTooManyWatches)
@@ -374,7 +374,7 @@ func TestSlowWatch(t *testing.T) {
 
 // A server that shuts down does not wait for watches, and says why they end.
 func TestShutdownEndsWatches(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		stream := s.watch(t, "prefix=a", "")
 		stream.want(progress("0", 0))
 		polled := make(chan string, 1)
@@ -409,7 +409,7 @@ func TestShutdownEndsWatches(t *testing.T) {
 }
 
 func TestLeaderlessNodeEndsWatches(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		stream := s.watch(t, "prefix=a", "")
 		stream.want(progress("0", 0))
 		time.AfterFunc(time.Second, func() { s.cutOff.Store(true) })
@@ -429,7 +429,7 @@ func TestLeaderlessNodeEndsWatches(t *testing.T) {
 }
 
 func TestBadWatches(t *testing.T) {
-	h := New(newFed(), Options{})
+	h := newHandler(newFed(), testOptions{})
 	for query, want := range map[string]string{
 		"":                                 api.CodeInvalidParameter,
 		"since=1":                          api.CodeInvalidParameter,
@@ -472,7 +472,7 @@ func FuzzPosition(f *testing.F) {
 // if it begins in the middle. A watch of other keys has nothing to read.
 func TestWatchSeesEachOfManyDeletedKeys(t *testing.T) {
 	const n = 5000
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		keys := make([]string, n)
 		for i := range keys {
 			keys[i] = fmt.Sprintf("many/%04d", i)
@@ -518,10 +518,10 @@ const acceptEvents = "Accept: text/event-stream\nCache-Control: no-cache\nLast-E
 // An EventSource never reconnects after a status other than 200, and forgets its position if the
 // first event has no id.
 func TestEventSourceReconnects(t *testing.T) {
-	closed := New(newFed(), Options{})
-	closed.Close()
-	full := New(newFed(), Options{MaxWatches: 1})
-	defer full.Close()
+	closed := newHandler(newFed(), testOptions{})
+	closed.stop()
+	full := newHandler(newFed(), testOptions{MaxWatches: 1})
+	defer full.stop()
 	only, err := full.service.Watches().Join(fsm.Range{}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -533,7 +533,7 @@ func TestEventSourceReconnects(t *testing.T) {
 	} {
 		n := newFed()
 		n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) { return 0, err }
-		handlers[code] = New(n, Options{})
+		handlers[code] = newHandler(n, testOptions{})
 	}
 	for code, h := range handlers {
 		w := send(h, http.MethodGet, "/watch?key=a", acceptEvents, "")
@@ -559,7 +559,7 @@ func TestEventSourceReconnects(t *testing.T) {
 // An EventSource that has missed changes is told so and continues. Otherwise it would request the
 // same ones forever.
 func TestEventSourceOfLostHistory(t *testing.T) {
-	watchBubble(t, Options{}, func(t *testing.T, s *watched) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 10)
 		s.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
 			if o.MinRevision > s.Revision() {

@@ -26,7 +26,7 @@ func TestPostKeys(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPost, "/key", strings.NewReader(`{"a":"1","b/../c":"2"}`))
 		r.Header.Set("Content-Type", mediaType)
 		w := httptest.NewRecorder()
-		New(n, Options{}).ServeHTTP(w, r)
+		newHandler(n, testOptions{}).ServeHTTP(w, r)
 		if w.Code != 200 || w.Body.String() != "{\"revision\":1}\n" {
 			t.Fatalf("%q: got %d %q", mediaType, w.Code, w.Body)
 		}
@@ -43,7 +43,7 @@ func TestPostKeys(t *testing.T) {
 
 func TestDeleteKey(t *testing.T) {
 	n := newFake("n1")
-	h := New(n, Options{})
+	h := newHandler(n, testOptions{})
 	call(h, "POST", "/key", `{"a":"1"}`)
 	for i, want := range []string{`{"revision":2,"deleted":1}`, `{"revision":3,"deleted":0}`} {
 		w := call(h, "DELETE", "/key/a", "")
@@ -98,7 +98,7 @@ func TestBadRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newFake("n1")
-			w := call(New(n, Options{}), c.method, c.target, c.body)
+			w := call(newHandler(n, testOptions{}), c.method, c.target, c.body)
 			p := wantProblem(t, w.Code, w.Header(), w.Body.String(), c.status, c.code)
 			checkDescribed(t, c.method, c.target, w.Code)
 			if n.proposed() != 0 {
@@ -115,7 +115,7 @@ func TestBadRequests(t *testing.T) {
 }
 
 func TestOptionsAndAllow(t *testing.T) {
-	h := New(newFake("n1"), Options{})
+	h := newHandler(newFake("n1"), testOptions{})
 	for path, allow := range map[string]string{"/key": "POST", "/key/a": "GET, HEAD, PUT, DELETE", "/keys": "GET, HEAD, DELETE", "/txn": "POST", "/status": "GET, HEAD", "/join": "POST", "/cluster/n2": "PATCH, DELETE"} {
 		w := call(h, "OPTIONS", path, "")
 		if w.Code != 204 || w.Header().Get("Allow") != allow {
@@ -136,7 +136,7 @@ func TestUnsupportedHeaders(t *testing.T) {
 			r := httptest.NewRequest(method, target, strings.NewReader(`{"a":"b"}`))
 			r.Header.Set(name, "x")
 			w := httptest.NewRecorder()
-			New(n, Options{}).ServeHTTP(w, r)
+			newHandler(n, testOptions{}).ServeHTTP(w, r)
 			if method == "GET" {
 				if w.Code != 200 {
 					t.Errorf("GET with %s: got %d, want 200", name, w.Code)
@@ -154,7 +154,7 @@ func TestUnsupportedHeaders(t *testing.T) {
 // Keys come from the request line as it was sent.
 func TestKeysInPaths(t *testing.T) {
 	n := newFake("n1")
-	s := serve(t, n, Options{})
+	s := serve(t, n, testOptions{})
 	for path, key := range map[string]string{
 		"/key/a%2Fb":         "a/b",
 		"/key/a/b":           "a/b",
@@ -247,7 +247,7 @@ func TestWriteErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newFake("n1")
 			n.propose = func(context.Context) (fsm.Result, error) { return c.result, c.err }
-			w := call(New(n, Options{}), "POST", "/key", `{"a":"b"}`)
+			w := call(newHandler(n, testOptions{}), "POST", "/key", `{"a":"b"}`)
 			p := wantProblem(t, w.Code, w.Header(), w.Body.String(), c.status, c.code)
 			checkDescribed(t, "POST", "/key", w.Code)
 			if (p.Outcome == "unknown") != c.unknown {
@@ -269,7 +269,7 @@ func TestWriteTimeout(t *testing.T) {
 		<-ctx.Done()
 		return fsm.Result{}, fmt.Errorf("%w: %w", node.ErrUnknownOutcome, ctx.Err())
 	}
-	w := call(New(n, Options{RequestTimeout: 10 * time.Millisecond}), "DELETE", "/key/a", "")
+	w := call(newHandler(n, testOptions{RequestTimeout: 10 * time.Millisecond}), "DELETE", "/key/a", "")
 	if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown); p.Outcome != "unknown" {
 		t.Errorf("outcome: got %q", p.Outcome)
 	}
@@ -281,7 +281,7 @@ func TestBodyLimitOfStreams(t *testing.T) {
 	t.Parallel()
 	n := newFake("n1")
 	n.limits = fsm.Limits{Key: 100, Value: 100}
-	s := serve(t, n, Options{MaxBody: 1000})
+	s := serve(t, n, testOptions{MaxBody: 1000})
 	post := func() (*http.Response, error) {
 		return http.Post(s.URL+"/key", "", io.MultiReader(strings.NewReader(`{"a":"`), strings.NewReader(strings.Repeat("v", 1<<20))))
 	}
@@ -307,7 +307,7 @@ func TestBodyLimitOfStreams(t *testing.T) {
 
 func TestUnreadableBody(t *testing.T) {
 	n := newFake("n1")
-	s := serve(t, n, Options{})
+	s := serve(t, n, testOptions{})
 	for name, sent := range map[string]string{
 		"bad chunk":   "POST /key HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
 		"ends early":  "POST /key HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{\"a\":\"b\"}",
@@ -339,7 +339,7 @@ func TestUnreadableBody(t *testing.T) {
 // The rest of a broken body is not served as a request, even if the response came before it.
 func TestBrokenBodyAfterResponse(t *testing.T) {
 	n := newFake("n1")
-	conn, err := net.Dial("tcp", addr(serve(t, n, Options{})))
+	conn, err := net.Dial("tcp", addr(serve(t, n, testOptions{})))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -396,7 +396,7 @@ const acceptBytes = "Accept: " + api.TypeBytes
 func TestPutKey(t *testing.T) {
 	n := newStateNode()
 	n.limits = fsm.Limits{Key: 4096, Value: 1000, Operations: 128}
-	run(t, New(n, Options{MaxBody: 2000}), []step{
+	run(t, newHandler(n, testOptions{MaxBody: 2000}), []step{
 		{"PUT", "/key/a//../b", "", "\xff{\"", 200, `{"revision":1}`, `"1"`},
 		{"GET", "/key/a//../b", acceptBytes, "", 200, "\xff{\"", `"1"`},
 		{"PUT", "/key/a//../b", "Content-Type: application/json", `{"x":1}`, 200, `{"revision":2}`, `"2"`},
@@ -437,7 +437,7 @@ func TestPutKey(t *testing.T) {
 
 func TestConditions(t *testing.T) {
 	n := newStateNode()
-	run(t, New(n, Options{}), []step{
+	run(t, newHandler(n, testOptions{}), []step{
 		{"PUT", "/key/a", `If-Match: *`, "0", 412, api.CodePreconditionFailed, ""},
 		{"PUT", "/key/a", `If-Match: "1"`, "0", 412, api.CodePreconditionFailed, ""},
 		{"PUT", "/key/a", `If-None-Match: *`, "1", 200, `{"revision":1}`, `"1"`},
@@ -461,7 +461,7 @@ func TestConditions(t *testing.T) {
 	proposed := n.proposed()
 	for _, tag := range []string{"", "1", `"1`, `"x"`, `"0"`, `W/1`, `"1-x"`, `"1", "2"`, `*, "1"`, `"-1"`, `"99999999999999999999"`} {
 		for _, header := range []string{"If-Match: ", "If-None-Match: "} {
-			run(t, New(n, Options{}), []step{{"PUT", "/key/a", header + tag, "x", 400, api.CodeInvalidCondition, ""}})
+			run(t, newHandler(n, testOptions{}), []step{{"PUT", "/key/a", header + tag, "x", 400, api.CodeInvalidCondition, ""}})
 		}
 	}
 	if n.proposed() != proposed {
@@ -472,8 +472,8 @@ func TestConditions(t *testing.T) {
 // A follower forwards the value and its conditions unchanged.
 func TestPutAtFollower(t *testing.T) {
 	leader := newStateNode()
-	s := serve(t, leader, Options{})
-	follower := New(newFake("n2").follow(at("n1", s)), Options{})
+	s := serve(t, leader, testOptions{})
+	follower := newHandler(newFake("n2").follow(at("n1", s)), testOptions{})
 	run(t, follower, []step{
 		{"PUT", "/key/a%2F..", `If-None-Match: *`, "\xff", 200, `{"revision":1}`, `"1"`},
 		{"PUT", "/key/a/..", `If-None-Match: *`, "2", 412, api.CodePreconditionFailed, `"1"`},
@@ -506,9 +506,9 @@ func TestForwardedConditionIsNormalized(t *testing.T) {
 // A different write with that key is refused.
 func TestIdempotencyKey(t *testing.T) {
 	leader := newStateNode()
-	s := serve(t, leader, Options{})
-	h := New(leader, Options{})
-	follower := New(newFake("n2").follow(at("n1", s)), Options{})
+	s := serve(t, leader, testOptions{})
+	h := newHandler(leader, testOptions{})
+	follower := newHandler(newFake("n2").follow(at("n1", s)), testOptions{})
 	for i, c := range []struct{ method, target, headers, body, other string }{
 		{"POST", "/key", "", `{"a":"1"}`, `{"a":"2"}`},
 		{"PUT", "/key/a%2Fb", "If-None-Match: *", "1", "2"},
@@ -550,8 +550,8 @@ func TestRetryAfterIdempotencyKeyExpired(t *testing.T) {
 	leader := newStateNode()
 	one := uint64(1)
 	leader.state.ApplyEntry(fsm.Entry{Version: command.Version, Commands: []*pbCommand{command.Configure(&pbSettings{IdempotencyRequests: &one})}}, nil)
-	s := serve(t, leader, Options{})
-	for name, h := range map[string]*Handler{"leader": New(leader, Options{}), "follower": New(newFake("n2").follow(at("n1", s)), Options{})} {
+	s := serve(t, leader, testOptions{})
+	for name, h := range map[string]*Handler{"leader": newHandler(leader, testOptions{}), "follower": newHandler(newFake("n2").follow(at("n1", s)), testOptions{})} {
 		answered := send(h, "PUT", "/key/a", "Idempotency-Key: first at the "+name, "1").Header().Get(api.HeaderAnswered)
 		again := "Idempotency-Key: write at the " + name + "\nKeyval-Answered: " + answered
 		if w := send(h, "PUT", "/key/a", again, "1"); w.Code != 200 {
@@ -565,13 +565,13 @@ func TestRetryAfterIdempotencyKeyExpired(t *testing.T) {
 			t.Errorf("%s: refused with %v, at revision %d and not %d", name, w.Header(), leader.state.Revision(), before)
 		}
 	}
-	run(t, New(leader, Options{}), []step{{"PUT", "/key/a", "Idempotency-Key: a\nKeyval-Answered: soon", "1", 400, api.CodeInvalidIdempotencyKey, ""}})
+	run(t, newHandler(leader, testOptions{}), []step{{"PUT", "/key/a", "Idempotency-Key: a\nKeyval-Answered: soon", "1", 400, api.CodeInvalidIdempotencyKey, ""}})
 }
 
 func TestUnknownOutcomeWithKey(t *testing.T) {
 	n := newFake("n1")
 	n.propose = func(context.Context) (fsm.Result, error) { return fsm.Result{}, node.ErrUnknownOutcome }
-	w := send(New(n, Options{}), "PUT", "/key/a", "Idempotency-Key: k", "1")
+	w := send(newHandler(n, testOptions{}), "PUT", "/key/a", "Idempotency-Key: k", "1")
 	if p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown); !strings.Contains(p.Detail, "safe to send again") {
 		t.Errorf("the detail does not say what to do: %s", p.Detail)
 	}
@@ -581,13 +581,13 @@ func TestUnknownOutcomeWithKey(t *testing.T) {
 // could be true of the second attempt but not the first.
 func TestForwardedOnceWithKey(t *testing.T) {
 	leader := newFake("n1")
-	ls := serve(t, leader, Options{})
+	ls := serve(t, leader, testOptions{})
 	leader.propose = func(context.Context) (fsm.Result, error) {
 		ls.CloseClientConnections()
 		return fsm.Result{}, nil
 	}
-	h := New(newFake("n2").follow(at("n1", ls)), Options{})
-	defer h.Close()
+	h := newHandler(newFake("n2").follow(at("n1", ls)), testOptions{})
+	defer h.stop()
 	w := send(h, "PUT", "/key/a", "Idempotency-Key: k", "1")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 504, api.CodeOutcomeUnknown)
 	if got := leader.proposed(); got != 1 {
@@ -598,8 +598,8 @@ func TestForwardedOnceWithKey(t *testing.T) {
 // A request of a session is applied once, wherever it is sent.
 func TestSession(t *testing.T) {
 	leader := newStateNode()
-	h := New(leader, Options{})
-	follower := New(newFake("n2").follow(at("n1", serve(t, leader, Options{}))), Options{})
+	h := newHandler(leader, testOptions{})
+	follower := newHandler(newFake("n2").follow(at("n1", serve(t, leader, testOptions{}))), testOptions{})
 	run(t, h, []step{
 		{"POST", "/sessions", "", "", 200, `{"id":"1"}`, ""},
 		{"PUT", "/key/a", "Keyval-Session: 1/1/0", "1", 200, `{"revision":1}`, `"1"`},

@@ -13,6 +13,6 @@
 // A call is authorized again after it has waited, because the rules may have changed. A long-lived
 // call ends when its client loses access (stream.go, revoke.go).
 //
-// The package does not know the protocol of a client, whom it sees through [Proof]. Package httpapi creates
-// the node's [Service].
+// The package does not know the protocol of a client, whom it sees through [Proof]. The owner of a node
+// creates its [Service], and gives it to each API.
 package service

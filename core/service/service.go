@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/http"
@@ -48,7 +49,7 @@ type Config struct {
 	ClusterID string
 	// Dial connects to the HTTP address of another node. Nil means plain TCP.
 	Dial leaderlink.Dial
-	// Watches limits the watches of all APIs.
+	// Watches limits the watches of all APIs, by default to 10,000. One client gets most of them, but never all.
 	Watches watch.Limits
 
 	// Credentials checks passwords and tokens. [New] sets its Used hook. If it is nil, clients
@@ -107,6 +108,7 @@ type Service struct {
 
 // New returns a service. Close it when the node stops.
 func New(c Config) *Service {
+	c.Watches.Watches = cmp.Or(c.Watches.Watches, 10_000)
 	s := &Service{cfg: c, tokenCache: newTokenCache(), background: newBackground()}
 	s.link = leaderlink.New(c.Node, c.ClusterID, c.Dial)
 	s.link.UsePeerPort(c.PeerPort)
@@ -132,6 +134,12 @@ func (s *Service) Link() *leaderlink.Link { return s.link }
 
 // Watches returns the node's watch hub.
 func (s *Service) Watches() *watch.Hub { return s.watches }
+
+// MaxWatches returns the limit on the number of watches.
+func (s *Service) MaxWatches() int { return s.cfg.Watches.Watches }
+
+// Audits reports whether there is an audit log.
+func (s *Service) Audits() bool { return s.cfg.Audit != nil }
 
 // WatchGroup returns a group whose watches count against the caller's share, on all APIs.
 func (c *Caller) WatchGroup() *watch.Group {

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/hooks"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/metered"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // A Collector has the metrics of the node that has it in embedded.Config.Metrics. It serves one node at a
@@ -64,11 +65,11 @@ func (c *Collector) newAddon(config server.Config, log *slog.Logger, onClose fun
 	return addon{metered.New(config, log, onClose), c, onClose}
 }
 
-func (a addon) Handler(h *httpapi.Handler) http.Handler {
+func (a addon) Handler(s *service.Service, h *httpapi.Handler) http.Handler {
 	a.collector.serving.Store(a.Metrics)
 	a.onClose(func() error {
 		a.collector.serving.CompareAndSwap(a.Metrics, nil)
 		return nil
 	})
-	return a.Addon.Handler(h)
+	return a.Addon.Handler(s, h)
 }

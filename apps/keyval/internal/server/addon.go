@@ -16,6 +16,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/storage/stall"
 )
 
@@ -33,8 +34,8 @@ type Addon interface {
 	ConfigureNode(c *node.Config)
 	// ConfigureAPI is called just before the HTTP API is created.
 	ConfigureAPI(ctx context.Context, p Parts, o *httpapi.Options) error
-	// Handler returns the handler that serves h, and the addon's own paths.
-	Handler(h *httpapi.Handler) http.Handler
+	// Handler returns the handler that serves h, and the addon's own paths with the same service.
+	Handler(s *service.Service, h *httpapi.Handler) http.Handler
 	// Drain ends the addon's requests during a graceful shutdown.
 	Drain(ctx context.Context)
 }
@@ -107,7 +108,7 @@ func (*NoAddon) ConfigureServer(*http.Server, *ports.Security) {}
 func (*NoAddon) ConfigureNode(*node.Config) {}
 
 // Handler implements [Addon].
-func (*NoAddon) Handler(h *httpapi.Handler) http.Handler { return h }
+func (*NoAddon) Handler(_ *service.Service, h *httpapi.Handler) http.Handler { return h }
 
 // Drain implements [Addon].
 func (*NoAddon) Drain(context.Context) {}

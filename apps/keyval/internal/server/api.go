@@ -13,6 +13,8 @@ import (
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
+	"github.com/forkbikash/keyval/core/watch"
 )
 
 // requestGrace is how long a graceful shutdown waits for requests to finish.
@@ -20,8 +22,8 @@ const requestGrace = 10 * time.Second
 
 // ping implements node.Config.Ping. Until the API is published, the node has nothing to forward.
 func (s *server) ping(ctx context.Context, member node.Peer) error {
-	if h := s.api.Load(); h != nil {
-		return h.Ping(ctx, member)
+	if s.api.Load() != nil {
+		return s.service.Link().Ping(ctx, member)
 	}
 	return nil
 }
@@ -36,23 +38,27 @@ func (s *server) serveAPI(ctx context.Context) error {
 		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory, MemoryOf: s.memoryOf,
 		Observe: s.counts.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
 		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
-		Audit: s.audit.trail, MaxWatches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), WatchMemory: s.limits.watchMemory(),
 	}
-	o.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access, EtcdTokenTTL: s.cfg.EtcdTokenTTL})
 	s.security.ConfigureAPI(&o)
 	if err := s.addon.ConfigureAPI(ctx, s.parts(), &o); err != nil {
 		return err
 	}
-	h := httpapi.New(s.node, o)
-	h.Preconnect()
+	c := o.ServiceConfig(s.node)
+	c.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access, EtcdTokenTTL: s.cfg.EtcdTokenTTL})
+	c.Watches = watch.Limits{Watches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), Bytes: s.limits.watchMemory()}
+	c.Dial, c.Audit = s.security.MemberDial(), s.audit.trail
+	s.service = service.New(c)
+	s.service.Link().Preconnect(s.node.Cluster)
+	h := httpapi.New(s.node, s.service, o)
 	s.api.Store(h)
-	served := s.addon.Handler(h)
+	served := s.addon.Handler(s.service, h)
 	s.web.RegisterOnShutdown(h.EndStreams)
 	s.gate.wait("this node has not caught up with a leader since it started") // a secured node may still refuse clients
 	s.gate.serve(s.security.Protect(served, ports.API{
-		Starting: s.gate.refuse, Credentials: o.Credentials, ReadBarrier: h.Service().ReadBarrier, Reconnect: h.Reconnect,
+		Starting: s.gate.refuse, Credentials: c.Credentials, ReadBarrier: s.service.ReadBarrier, Reconnect: s.service.Link().Reconnect,
 	}))
 	s.onClose(func() error {
+		defer s.service.Close()
 		defer h.Close()
 		if s.cfg.Cable.IsCut() { // as in a crash: no other node can take over, and requests would wait for one
 			err := s.web.Close()

@@ -133,7 +133,7 @@ func (s *server) serveProgram(w http.ResponseWriter, r *http.Request) {
 		reply.Problem(w, reply.NewProblem(http.StatusServiceUnavailable, api.CodeStarting, why))
 		return
 	}
-	if p := s.checkLocalUser(r.Context(), h); p != nil {
+	if p := s.checkLocalUser(r.Context()); p != nil {
 		reply.Problem(w, p)
 		return
 	}
@@ -142,7 +142,7 @@ func (s *server) serveProgram(w http.ResponseWriter, r *http.Request) {
 
 // checkLocalUser refuses a request until the node can judge the program's user, and then if that does not
 // exist. The client retries a request that is refused with 503.
-func (s *server) checkLocalUser(ctx context.Context, h *httpapi.Handler) *api.Problem {
+func (s *server) checkLocalUser(ctx context.Context) *api.Problem {
 	name := s.cfg.Local.user
 	exists := func() bool {
 		rules := s.node.Access()
@@ -160,7 +160,7 @@ func (s *server) checkLocalUser(ctx context.Context, h *httpapi.Handler) *api.Pr
 	}
 	ctx, cancel := context.WithTimeout(ctx, userSyncTimeout)
 	defer cancel()
-	if !h.Service().SyncRules(ctx) {
+	if !s.service.SyncRules(ctx) {
 		return behind()
 	}
 	if exists() {

@@ -36,6 +36,7 @@ import (
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/wrapped"
@@ -165,6 +166,7 @@ type server struct {
 	timeline  timeline.Recorder
 	started   time.Time                       // precedes joining the cluster
 	api       atomic.Pointer[httpapi.Handler] // nil until the node is published
+	service   *service.Service                // set before api
 
 	logStore      string
 	closeStore    func() error     // may be called twice; nil for an in-memory node

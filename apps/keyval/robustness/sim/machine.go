@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/etcd/etcdapi"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/rafttransport/memtransport"
@@ -103,6 +104,7 @@ type process struct {
 	transport rafttransport.Transport
 	web       *http.Server
 	listener  *listener
+	service   *service.Service
 	handler   *httpapi.Handler
 	etcd      *etcdapi.Server
 	ctx       context.Context // ends with the process
@@ -140,7 +142,7 @@ func (p *process) ping(ctx context.Context, member node.Peer) error {
 	if p.machine.process() != p {
 		return nil
 	}
-	return p.handler.Ping(ctx, member)
+	return p.service.Link().Ping(ctx, member)
 }
 
 // start starts a process. It returns an error if the node refuses to run on the contents
@@ -222,13 +224,15 @@ func (p *process) serve() {
 	if serve := m.sim.config.Serve; serve != nil {
 		served = serve(p.node)
 	}
-	p.handler = httpapi.New(served, httpapi.Options{
-		RequestTimeout: 5 * time.Second, Dial: m.sim.web.dialer(m.host),
-		Call: func(ctx context.Context, from *httpapi.Caller, name string, request []byte) ([]byte, bool) {
-			return p.etcd.Call(ctx, from, name, request)
-		},
-	})
-	p.etcd = etcdapi.New(etcdapi.Config{Node: p.node, HTTP: p.handler})
+	o := httpapi.Options{RequestTimeout: 5 * time.Second}
+	c := o.ServiceConfig(served)
+	c.Dial = m.sim.web.dialer(m.host)
+	p.service = service.New(c)
+	p.service.Register(service.Calls{Call: func(ctx context.Context, from *service.Caller, name string, request []byte) ([]byte, bool) {
+		return p.etcd.Call(ctx, from, name, request)
+	}})
+	p.handler = httpapi.New(served, p.service, o)
+	p.etcd = etcdapi.New(etcdapi.Config{Node: p.node, Service: p.service, HTTP: p.handler})
 	all := p.etcd.Handler(p.handler)
 	p.web = httpapi.NewServer(all, httpapi.Options{})
 	p.listener = m.sim.web.listen(m.host, all, m.httpAddr(), p.place.httpAddr())
@@ -335,6 +339,7 @@ func (m *machine) kill(p *process) bool {
 		if served {
 			p.etcd.Drain(p.ctx) // p.ctx is already canceled
 			p.handler.Close()
+			p.service.Close()
 		}
 		if p.node != nil {
 			_ = errors.Join(p.node.Close(), p.store.Close()) // errors of a killed process do not matter
@@ -393,6 +398,7 @@ func (m *machine) stop() {
 	_ = p.web.Shutdown(ctx) // slower requests are cut off
 	p.etcd.Drain(ctx)
 	p.handler.Close()
+	p.service.Close()
 	if err := errors.Join(p.node.Close(), p.store.Close()); err != nil {
 		m.sim.trace("%s did not stop cleanly: %v", m.id, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/robustness/check"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // A healthy node yields a valid history that exercises every rule.
@@ -28,10 +29,13 @@ func TestHealthyNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer n.Close() //nolint:errcheck // all is over
-	h := httpapi.New(n, httpapi.Options{})
-	etcd := etcdapi.New(etcdapi.Config{Node: n, HTTP: h})
+	var o httpapi.Options
+	s := service.New(o.ServiceConfig(n))
+	h := httpapi.New(n, s, o)
+	etcd := etcdapi.New(etcdapi.Config{Node: n, Service: s, HTTP: h})
 	web := httptest.NewServer(etcd.Handler(h))
 	defer web.Close()
+	defer s.Close()
 	defer h.Close()
 	defer etcd.Drain(t.Context())
 

@@ -10,14 +10,13 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // The HTTP API's hooks for certificates get a whole request, because the server's hook reads its path.
 // A connection from RouteHTTP2 has no request, and its own hook.
 func TestCertificateHooksGetTheCarrier(t *testing.T) {
-	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) {
+	n := startNodes(t, 1, func(_ *node.Node, o *testOptions) {
 		o.CertificateUser = func(r *http.Request) (string, bool) {
 			if r.URL == nil || r.Method == "" || r.RemoteAddr == "" {
 				return "", false
@@ -31,7 +30,7 @@ func TestCertificateHooksGetTheCarrier(t *testing.T) {
 		}
 	}
 	connectThrough := func(newServer func(*Server) *http.Server) pb.KVClient {
-		_, web := serveTLSWith(t, n.Node, n.server.HTTP, newServer)
+		_, web := serveTLSWith(t, n.Node, n.server.Config, newServer)
 		return pb.NewKVClient(connectTLS(t, web))
 	}
 	certificateOf := func(name string, ok bool) pb.KVClient {

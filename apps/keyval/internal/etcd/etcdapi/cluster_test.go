@@ -12,8 +12,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/forkbikash/keyval/core/audit"
+	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
+	"github.com/forkbikash/keyval/core/watch"
 )
 
 // testNode is an in-process node that listens on a TCP port, with gRPC clients connected to it.
@@ -32,7 +37,7 @@ type testNode struct {
 
 // startNodes starts a cluster whose first node is the leader. The with functions adjust each node's
 // HTTP options.
-func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *httpapi.Options)) []*testNode {
+func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *testOptions)) []*testNode {
 	t.Helper()
 	all := make([]*testNode, count)
 	transports := make([]*raft.InmemTransport, count)
@@ -58,7 +63,24 @@ func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *httpapi.O
 	return all
 }
 
-func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ...func(n *node.Node, o *httpapi.Options)) *testNode {
+// testOptions configures a node's service and its HTTP API.
+type testOptions struct {
+	httpapi.Options
+
+	Dial        leaderlink.Dial
+	Credentials *credentials.Checker
+	Audit       *audit.Trail
+	Watches     watch.Limits
+}
+
+func (o testOptions) start(n httpapi.Node) (*service.Service, *httpapi.Handler) {
+	c := o.ServiceConfig(n)
+	c.Dial, c.Credentials, c.Audit, c.Watches = o.Dial, o.Credentials, o.Audit, o.Watches
+	s := service.New(c)
+	return s, httpapi.New(n, s, o.Options)
+}
+
+func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ...func(n *node.Node, o *testOptions)) *testNode {
 	t.Helper()
 	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
@@ -74,13 +96,13 @@ func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ..
 	if err != nil {
 		t.Fatal(err)
 	}
-	var o httpapi.Options
+	var o testOptions
 	for _, set := range with {
 		set(n.Node, &o)
 	}
-	h := httpapi.New(n.Node, o)
-	n.server = New(Config{Node: n.Node, HTTP: h, Timeout: 45 * time.Second}) // the race detector slows password hashes down
-	web := httpapi.NewServer(n.server.Handler(h), o)
+	s, h := o.start(n.Node)
+	n.server = New(Config{Node: n.Node, Service: s, HTTP: h, Timeout: 45 * time.Second}) // the race detector slows password hashes down
+	web := httpapi.NewServer(n.server.Handler(h), o.Options)
 	go web.Serve(httpapi.Listener(l)) //nolint:errcheck // returns when the server is closed
 	if n.conn, err = grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials())); err != nil {
 		t.Fatal(err)
@@ -96,6 +118,7 @@ func startNode(t testing.TB, trans *raft.InmemTransport, bootstrap bool, with ..
 		n.server.Drain(ctx)
 		_ = web.Close()
 		h.Close()
+		s.Close()
 		_ = n.Close()
 	})
 	return n

@@ -21,7 +21,6 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -197,7 +196,8 @@ func (n *failingNode) Propose(context.Context, *commandpb.Command) (fsm.Result, 
 // A line of the golden file must never change; -update is for new errors. ERROR stands for the error's own text.
 func TestErrorsOfBothAPIs(t *testing.T) {
 	n := &failingNode{Node: startNodes(t, 1)[0].Node}
-	h := httpapi.New(n, httpapi.Options{})
+	s, h := testOptions{}.start(n)
+	defer s.Close()
 	defer h.Close()
 	var got strings.Builder
 	for _, c := range errorCases() {

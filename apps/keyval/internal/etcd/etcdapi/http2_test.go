@@ -54,7 +54,7 @@ func (m *middleware) wrap(next http.Handler) http.Handler {
 func serveBehind(t *testing.T, m *middleware, o httpapi.Options, perRequest func(*tls.ConnectionState) bool) *httptest.Server {
 	t.Helper()
 	n := startNodes(t, 1)[0]
-	_, web := serveTLSWith(t, n.Node, n.server.HTTP, func(s *Server) *http.Server {
+	_, web := serveTLSWith(t, n.Node, n.server.Config, func(s *Server) *http.Server {
 		web := httpapi.NewServer(m.wrap(s.Handler(s.HTTP)), o)
 		RouteHTTP2(web, HTTP2Routes{PerRequest: perRequest, Server: func(*tls.ConnectionState) *Server {
 			if m.refuse.Load() {

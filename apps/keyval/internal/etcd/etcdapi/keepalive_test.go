@@ -32,7 +32,7 @@ func pipeTo(s *Server) net.Conn {
 // no pings. It returns how long the server kept the connection, up to a minute.
 func pingingClient(t *testing.T, n *virtualNode, k Keepalive, every time.Duration) time.Duration {
 	t.Helper()
-	s := New(Config{Node: n.Node, HTTP: n.server.HTTP, Keepalive: k})
+	s := New(Config{Node: n.Node, Service: n.server.Service, HTTP: n.server.HTTP, Keepalive: k})
 	defer drain(s)
 	client := pipeTo(s)
 	defer client.Close()

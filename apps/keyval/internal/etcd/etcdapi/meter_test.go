@@ -65,7 +65,7 @@ func TestMeter(t *testing.T) {
 // serveWith starts a second server on the node, and returns a connection to it.
 func (n *virtualNode) serveWith(t *testing.T, c Config) *grpc.ClientConn {
 	t.Helper()
-	c.Node, c.HTTP = n.Node, n.server.HTTP
+	c.Node, c.Service, c.HTTP = n.Node, n.server.Service, n.server.HTTP
 	s := New(c)
 	conn, err := grpc.NewClient("passthrough:///node", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return pipeTo(s), nil }))

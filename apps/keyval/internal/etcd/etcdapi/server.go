@@ -59,7 +59,9 @@ type Node interface {
 // Config configures a [Server].
 type Config struct {
 	Node Node
-	// HTTP is the node's HTTP API. [New] registers the server with its service, for forwarded calls.
+	// Service is the node's. [New] registers the server with it, for forwarded calls.
+	Service *service.Service
+	// HTTP is the API on whose port calls arrive. It knows their connections and certificates.
 	HTTP *httpapi.Handler
 	// Progress is the interval between progress notifications to idle watches that ask for
 	// them. The default is 10 minutes.
@@ -165,7 +167,7 @@ func New(c Config) *Server {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{Config: c, node: c.Node, service: c.HTTP.Service(), cluster: idOf(c.Node.Status().ClusterID)}
+	s := &Server{Config: c, node: c.Node, service: c.Service, cluster: idOf(c.Node.Status().ClusterID)}
 	s.saving = make(chan struct{}, maxSnapshots)
 	s.changes = s.newWatchChanges(s.service.Watches())
 	s.anonymous = s.service.NewCaller(service.Origin{})

@@ -31,9 +31,9 @@ import (
 )
 
 // serveTLS serves a node over HTTPS as well, and returns the gRPC server and the HTTPS server.
-func serveTLS(t *testing.T, n Node, h *httpapi.Handler) (s *Server, web *httptest.Server) {
+func serveTLS(t *testing.T, n Node, shared Config) (s *Server, web *httptest.Server) {
 	t.Helper()
-	return serveTLSWith(t, n, h, routed(HTTP2Routes{}))
+	return serveTLSWith(t, n, shared, routed(HTTP2Routes{}))
 }
 
 // routed returns an argument for serveTLSWith. It sets routes.Server.
@@ -46,9 +46,9 @@ func routed(routes HTTP2Routes) func(*Server) *http.Server {
 	}
 }
 
-func serveTLSWith(t *testing.T, n Node, h *httpapi.Handler, newServer func(*Server) *http.Server) (s *Server, web *httptest.Server) {
+func serveTLSWith(t *testing.T, n Node, shared Config, newServer func(*Server) *http.Server) (s *Server, web *httptest.Server) {
 	t.Helper()
-	s = New(Config{Node: n, HTTP: h})
+	s = New(Config{Node: n, Service: shared.Service, HTTP: shared.HTTP})
 	web = httptest.NewUnstartedServer(nil)
 	web.Config = newServer(s)
 	web.EnableHTTP2 = true
@@ -104,7 +104,7 @@ func TestDrainOverHTTPS(t *testing.T) {
 func testDrainOverHTTPS(t *testing.T, perRequest bool) {
 	n := startNodes(t, 1)[0]
 	slow := slowNode{n.Node, make(chan struct{}), make(chan struct{})}
-	s, web := serveTLSWith(t, slow, n.server.HTTP, routed(HTTP2Routes{PerRequest: func(*tls.ConnectionState) bool { return perRequest }}))
+	s, web := serveTLSWith(t, slow, n.server.Config, routed(HTTP2Routes{PerRequest: func(*tls.ConnectionState) bool { return perRequest }}))
 	kv := pb.NewKVClient(connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web)))))
 	written := make(chan error, 1)
 	go func() {
@@ -130,7 +130,7 @@ func testDrainOverHTTPS(t *testing.T, perRequest bool) {
 // The number of watches on one connection is not limited by HTTP/2's default.
 func TestManyWatchesOverHTTPS(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, web := serveTLS(t, n.Node, n.server.HTTP)
+	_, web := serveTLS(t, n.Node, n.server.Config)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	watches := pb.NewWatchClient(connect(t, web, grpc.WithTransportCredentials(credentials.NewTLS(trusting(web)))))
@@ -151,7 +151,7 @@ func TestManyWatchesOverHTTPS(t *testing.T) {
 // A TLS client that does not negotiate HTTP/2 with ALPN is served, and is given https URLs.
 func TestTLSWithoutALPN(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, web := serveTLS(t, n.Node, n.server.HTTP)
+	_, web := serveTLS(t, n.Node, n.server.Config)
 	conn := connect(t, web, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 		return (&tls.Dialer{Config: trusting(web)}).DialContext(ctx, "tcp", addr)
 	}))
@@ -164,7 +164,7 @@ func TestTLSWithoutALPN(t *testing.T) {
 // gRPC connections count toward the node's connection limit until they are closed.
 func TestGRPCConnectionsCountTowardLimit(t *testing.T) {
 	const limit = 32
-	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxConns = limit })[0]
+	n := startNodes(t, 1, func(_ *node.Node, o *testOptions) { o.MaxConns = limit })[0]
 	var open []*grpc.ClientConn
 	another := func() error {
 		conn, err := grpc.NewClient(n.addr, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -195,7 +195,7 @@ func TestGRPCConnectionsCountTowardLimit(t *testing.T) {
 func TestHeldWritesWait(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	var held atomic.Bool
-	s := New(Config{Node: n.Node, HTTP: n.server.HTTP, Timeout: 50 * time.Millisecond, HoldWrites: held.Load})
+	s := New(Config{Node: n.Node, Service: n.server.Service, HTTP: n.server.HTTP, Timeout: 50 * time.Millisecond, HoldWrites: held.Load})
 	defer s.Drain(t.Context())
 	put := func() error {
 		_, err := s.propose(withCaller(t.Context(), s.anonymous), command.Write(command.Put([]byte("a"), nil)))

@@ -24,7 +24,6 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 )
@@ -96,7 +95,7 @@ func (w *virtualCluster) restart(nodes ...*virtualNode) (started []*virtualNode)
 func TestSnapshotIsCurrent(t *testing.T) {
 	var backups []uint64
 	done := make(chan struct{})
-	nodes := startNodes(t, 2, func(_ *node.Node, o *httpapi.Options) {
+	nodes := startNodes(t, 2, func(_ *node.Node, o *testOptions) {
 		o.OnBackup = func(_ string, revision uint64) { backups = append(backups, revision); close(done) }
 	})
 	for i := range 3 {

@@ -29,12 +29,11 @@ import (
 	"github.com/forkbikash/keyval/core/access"
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/credentials"
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // withPasswords enables login with passwords.
-func withPasswords(n *node.Node, o *httpapi.Options) {
+func withPasswords(n *node.Node, o *testOptions) {
 	o.Credentials = credentials.NewChecker(credentials.Config{Rules: n.Access})
 }
 
@@ -46,8 +45,8 @@ const (
 )
 
 // withCertificates simulates node certificates: nodes recognize each other by their source ports.
-func withCertificates() func(*node.Node, *httpapi.Options) {
-	return func(_ *node.Node, o *httpapi.Options) {
+func withCertificates() func(*node.Node, *testOptions) {
+	return func(_ *node.Node, o *testOptions) {
 		o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			for {
 				port := firstNodePort + rand.IntN(lastNodePort-firstNodePort+1)
@@ -389,7 +388,7 @@ func TestHashedPasswords(t *testing.T) {
 func TestAudit(t *testing.T) {
 	var written [2]bytes.Buffer
 	count := 0
-	nodes := startNodes(t, 2, withPasswords, withCertificates(), func(_ *node.Node, o *httpapi.Options) {
+	nodes := startNodes(t, 2, withPasswords, withCertificates(), func(_ *node.Node, o *testOptions) {
 		o.Audit = audit.New(slog.New(audit.NewJSON(&written[count])))
 		count++
 	})
@@ -446,7 +445,7 @@ func TestOldPasswordIsRejectedAfterChange(t *testing.T) {
 // with an error that does not make clients retry the login forever.
 func TestClientCertificateAuthentication(t *testing.T) {
 	named := "root"
-	n := startNodes(t, 1, withPasswords, func(_ *node.Node, o *httpapi.Options) {
+	n := startNodes(t, 1, withPasswords, func(_ *node.Node, o *testOptions) {
 		o.CertificateUser = func(*http.Request) (string, bool) { return named, true }
 	})[0]
 	addUser(t, n, "root", "")
@@ -459,7 +458,7 @@ func TestClientCertificateAuthentication(t *testing.T) {
 
 // etcdctl endpoint health lists the alarms. A certificate without a user may do that, and nothing more.
 func TestHealthProbeNeedsNoUser(t *testing.T) {
-	nodes := startNodes(t, 2, withPasswords, withCertificates(), func(_ *node.Node, o *httpapi.Options) {
+	nodes := startNodes(t, 2, withPasswords, withCertificates(), func(_ *node.Node, o *testOptions) {
 		o.CertificateUser = func(*http.Request) (string, bool) { return "monitor", true }
 	})
 	ctx := t.Context()

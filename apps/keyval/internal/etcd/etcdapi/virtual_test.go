@@ -23,6 +23,7 @@ import (
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // virtualCluster is a cluster that runs in virtual time on an in-memory network.
@@ -183,7 +184,7 @@ func (w *virtualCluster) open(c node.Config) *virtualNode {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	o := httpapi.Options{
+	calls := service.Calls{
 		Call: func(ctx context.Context, from *Caller, name string, request []byte) ([]byte, bool) {
 			return n.server.Call(ctx, from, name, request)
 		},
@@ -193,16 +194,17 @@ func (w *virtualCluster) open(c node.Config) *virtualNode {
 			}
 			return n.server.Command(name, request)
 		},
-		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.connect(ctx, addr, true) },
 	}
+	o := testOptions{Dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return w.connect(ctx, addr, true) }}
 	if w.secured {
 		withPasswords(n.Node, &o)
 		o.Credentials.EtcdTokenTTL = w.tokenTTL
 		o.PeerNode = func(r *http.Request) (string, bool) { return "a node", r.RemoteAddr == "node" }
 	}
-	h := httpapi.New(n.Node, o)
-	n.server = New(Config{Node: n.Node, HTTP: h})
-	web := httpapi.NewServer(n.server.Handler(h), o)
+	s, h := o.start(n.Node)
+	s.Register(calls)
+	n.server = New(Config{Node: n.Node, Service: s, HTTP: h})
+	web := httpapi.NewServer(n.server.Handler(h), o.Options)
 	web.Protocols = new(http.Protocols)
 	web.Protocols.SetHTTP1(true)
 	web.Protocols.SetUnencryptedHTTP2(w.http2)
@@ -223,6 +225,7 @@ func (w *virtualCluster) open(c node.Config) *virtualNode {
 		n.server.Drain(ctx)
 		_ = web.Close()
 		h.Close()
+		s.Close()
 		_ = n.Close()
 	})
 	w.t.Cleanup(func() {

@@ -11,7 +11,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -65,7 +64,7 @@ func BenchmarkManyWatches(b *testing.B) {
 		end     string // appended to a key; empty watches only that key
 	}{{"one", 1, ""}, {"keys", watches, ""}, {"ranges", watches, "z"}} {
 		b.Run(test.name, func(b *testing.B) {
-			n := startNodes(b, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxWatches = 2 * watches })[0]
+			n := startNodes(b, 1, func(_ *node.Node, o *testOptions) { o.Watches.Watches = 2 * watches })[0]
 			stream, err := n.Watch(b.Context())
 			if err != nil {
 				b.Fatal(err)

@@ -8,13 +8,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
 
 // A client that leaks watches, on one stream or on many, leaves some for other connections.
 func TestLeakedWatchesLeaveSomeForOthers(t *testing.T) {
-	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxWatches = 20 })[0]
+	n := startNodes(t, 1, func(_ *node.Node, o *testOptions) { o.Watches.Watches = 20 })[0]
 	create := func(c pb.WatchClient) (cancelReason string) {
 		stream, err := c.Watch(t.Context())
 		if err == nil {

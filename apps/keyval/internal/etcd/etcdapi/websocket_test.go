@@ -17,7 +17,6 @@ import (
 
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
-	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -158,7 +157,7 @@ func TestWebSocketUnaryCalls(t *testing.T) {
 
 func TestWebSocketOverTLS(t *testing.T) {
 	n := startNodes(t, 1)[0]
-	_, web := serveTLS(t, n.Node, n.server.HTTP)
+	_, web := serveTLS(t, n.Node, n.server.Config)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: trusting(web)}}
 	s, status := dialSocket(t, web.URL+"/v3/watch", &websocket.DialOptions{HTTPClient: client})
 	if s == nil {
@@ -255,7 +254,7 @@ func TestWebSocketCountsAsAWatch(t *testing.T) {
 
 func TestWebSocketCountsAsAConnection(t *testing.T) {
 	const limit = 8
-	n := startNodes(t, 1, func(_ *node.Node, o *httpapi.Options) { o.MaxConns = limit })[0]
+	n := startNodes(t, 1, func(_ *node.Node, o *testOptions) { o.MaxConns = limit })[0]
 	var last *socket
 	for range limit {
 		last = watchSocket(t, n, "a")

@@ -22,6 +22,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/ports"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/storage/stall"
 )
 
@@ -129,9 +130,9 @@ func (a *addon) ConfigureAPI(ctx context.Context, p server.Parts, o *httpapi.Opt
 	return err
 }
 
-func (a *addon) Handler(h *httpapi.Handler) http.Handler {
+func (a *addon) Handler(s *service.Service, h *httpapi.Handler) http.Handler {
 	c := etcdapi.Config{
-		Node: a.Node, HTTP: h, Progress: a.cfg.WatchProgress, CheckDisk: a.CheckLogStore, Keepalive: a.cfg.Keepalive,
+		Node: a.Node, Service: s, HTTP: h, Progress: a.cfg.WatchProgress, CheckDisk: a.CheckLogStore, Keepalive: a.cfg.Keepalive,
 		Observe: a.observeEtcdCall, OnLostWrite: a.options.OnLostWrite, HoldWrites: a.LacksCopies, Logger: a.log,
 		CertificateLogins: a.cfg.HTTPS.Clients != "" && !a.cfg.HTTPS.IgnoreNames,
 	}
@@ -140,7 +141,7 @@ func (a *addon) Handler(h *httpapi.Handler) http.Handler {
 	}
 	etcd := etcdapi.New(c)
 	a.etcd.Store(etcd)
-	return etcd.Handler(a.Addon.Handler(h))
+	return etcd.Handler(a.Addon.Handler(s, h))
 }
 
 func (a *addon) observeEtcdCall(method string, status int, took time.Duration) {

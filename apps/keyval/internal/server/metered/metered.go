@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/core/httpapi"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/storage/stall"
 )
 
@@ -72,7 +73,7 @@ func (a *Addon) ConfigureAPI(ctx context.Context, p server.Parts, o *httpapi.Opt
 }
 
 // Handler implements [server.Addon].
-func (a *Addon) Handler(h *httpapi.Handler) http.Handler {
+func (a *Addon) Handler(_ *service.Service, h *httpapi.Handler) http.Handler {
 	a.api.Store(h)
 	return h
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/forkbikash/keyval/core/audit"
 	"github.com/forkbikash/keyval/core/credentials"
 	"github.com/forkbikash/keyval/core/httpapi"
+	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/tick"
 	"github.com/forkbikash/keyval/logstore"
@@ -234,9 +235,11 @@ func (s *Security) EnableAuth(ctx context.Context) error {
 	return nil
 }
 
+// MemberDial returns the function with which the service connects to the HTTP address of another member.
+func (s *Security) MemberDial() leaderlink.Dial { return s.dialWithin(plainTimeout) }
+
 // ConfigureAPI sets the options that depend on certificates.
 func (s *Security) ConfigureAPI(o *httpapi.Options) {
-	o.Dial = s.dialWithin(plainTimeout)
 	if s.peerPort.available() {
 		o.PeerPort = s.peerPort
 	}
