@@ -11,6 +11,7 @@ import (
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/leaderlink"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // The answer to a write or a transaction may hold many values. Its size is known only once the command is applied,
@@ -47,24 +48,13 @@ func itemsSize(items ...fsm.KeyValue) (size int) {
 	return size
 }
 
-// tryReserve reserves n bytes if they are free now. The caller must release what it returns.
-func (m memory) tryReserve(n int) (reserved int64, ok bool) {
-	switch {
-	case n <= smallBody:
-		return 0, true
-	case m.free.TryAcquire(int64(n)):
-		return int64(n), true
-	}
-	return 0, false
-}
-
-// reserveForwarded is tryReserve for the leader's answer to a follower.
+// reserveForwarded is TryTake for the leader's answer to a follower.
 func (m memory) reserveForwarded(result *fsm.Result) (reserved int64, ok bool) {
 	size := answerSize(result.Steps)
-	if size <= smallBody {
+	if size <= service.SmallBody {
 		return 0, true
 	}
-	return m.tryReserve(answerCopies * size)
+	return m.TryTake(answerCopies * size)
 }
 
 // errWithheld means that a follower must answer a write from its own result.
@@ -81,7 +71,7 @@ func (m memory) admitAnswer(w *response, c *commandpb.Command, result *fsm.Resul
 	} else if size := answerSize(result.Steps); size > largeBody && w.isStreamResult() {
 		// An answer that has its turn waits only for its client, so the queue always moves. Waiting for free
 		// memory would not: the bodies of the waiting operations may hold it all.
-		w.answering = min(int64(answerCopies*size), m.limit/answeringShare)
+		w.answering = min(int64(answerCopies*size), m.Limit/answeringShare)
 		_ = m.answering.Acquire(context.Background(), w.answering) // fails only if its context ends
 	}
 	return nil
@@ -103,15 +93,6 @@ func (h *Handler) sendWithheld(w *response) {
 	w.Header().Set(leaderlink.HeaderApplied, "true")
 	h.send(w, result.Status, typeProblem, result.Body)
 	w.status = http.StatusOK // for metrics and logs, the write has succeeded
-}
-
-// TryReserveMemory is like [Handler.ReserveMemory], but does not wait.
-func (h *Handler) TryReserveMemory(ctx context.Context, n int) bool {
-	reserved, ok := h.memory.tryReserve(n)
-	if reserved > 0 {
-		context.AfterFunc(ctx, func() { h.memory.free.Release(reserved) })
-	}
-	return ok
 }
 
 // spillFunc may send the beginning of an answer, and returns the buffer to which the rest is appended.

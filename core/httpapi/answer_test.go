@@ -47,9 +47,9 @@ func TestLargeTransactionIsAnsweredInPieces(t *testing.T) {
 // A large answer on a stream waits until earlier ones are sent, and not for the memory of requests.
 func TestLargeAnswersOnStreamsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMemory(0)
-		m.free.TryAcquire(m.limit)
-		large := fsm.KeyValue{Value: fsm.ValueOf(make([]byte, m.limit/answeringShare/answerCopies))}
+		m := newHandler(newFake("n1"), testOptions{Memory: 1}).memory
+		m.Free.TryAcquire(m.Limit)
+		large := fsm.KeyValue{Value: fsm.ValueOf(make([]byte, m.Limit/answeringShare/answerCopies))}
 		admitted := make(chan func(), 3)
 		admit := func(kv fsm.KeyValue) {
 			result := newRecorder()

@@ -9,9 +9,7 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/internal/throttle"
 	"github.com/forkbikash/keyval/core/node"
-	"github.com/forkbikash/keyval/core/service"
 	"github.com/forkbikash/keyval/core/watch"
 )
 
@@ -50,7 +48,7 @@ func (h *Handler) sendBackup(w *response, r *http.Request, snapshot *fsm.Snapsho
 	ctx, revoke := context.WithCancelCause(context.Background())
 	defer revoke(nil)
 	defer w.streamCaller().AfterRevoked(nil, revoke)()
-	if err := h.WriteBackup(&w.caller, sinkWriter{ctx, to}, draining{snapshot}, revision); err != nil {
+	if err := w.caller.WriteBackup(sinkWriter{ctx, to}, draining{snapshot}, revision); err != nil {
 		panic(http.ErrAbortHandler) // a partial backup must not look complete
 	}
 	return nil
@@ -60,25 +58,6 @@ func (h *Handler) sendBackup(w *response, r *http.Request, snapshot *fsm.Snapsho
 type draining struct{ *fsm.Snapshot }
 
 func (d draining) WriteTo(w io.Writer) (int64, error) { return d.Drain(w) }
-
-// WriteBackup writes a backup of a revision for a caller, slowly enough to leave CPU time for other
-// requests, unless it has a method like [fsm.Snapshot.Urgent] that returns true. It reports a complete
-// one to the metrics and to [Options.OnBackup].
-func (h *Handler) WriteBackup(c *service.Caller, to io.Writer, backup io.WriterTo, revision uint64) error {
-	throttled := throttle.NewWriter(to)
-	if pinned, ok := backup.(interface{ Urgent() bool }); ok {
-		throttled.Urgent = pinned.Urgent
-	}
-	if _, err := backup.WriteTo(throttled); err != nil {
-		return err
-	}
-	now := h.opts.Now()
-	h.lastBackup.Store(&now)
-	if h.opts.OnBackup != nil {
-		h.opts.OnBackup(c.Name(""), revision)
-	}
-	return nil
-}
 
 // sinkWriter writes in chunks, each with its own write deadline, until ctx ends.
 type sinkWriter struct {

@@ -45,7 +45,7 @@ func TestSmallKeysCountTowardMemoryLimit(t *testing.T) {
 		bodies := map[string]string{"/key": "{" + strings.Join(keys, ",") + "}", "/txn": `{"success":[` + strings.Join(gets[:128], ",") + `]}`}
 		for path, body := range bodies {
 			busy, release := context.WithCancel(t.Context())
-			h.ReserveMemory(busy, int(h.memory.limit)-2*len(body))
+			h.memory.Reserve(busy, int(h.memory.Limit)-2*len(body))
 			if w := send(h, http.MethodPost, path, "", body); w.Code != http.StatusServiceUnavailable {
 				t.Errorf("%s with room only for the text: got %d, want 503", path, w.Code)
 			}
@@ -64,7 +64,7 @@ func TestLargeTransactionsAreDecodedInTurn(t *testing.T) {
 		put := func(size int) int {
 			return send(h, http.MethodPost, "/txn", "", `{"success":[{"op":"put","key":"a","value":"`+strings.Repeat("x", size)+`"}]}`).Code
 		}
-		end := h.memory.beginDecoding(make([]byte, h.memory.limit/decodingShare))
+		end := h.memory.beginDecoding(make([]byte, h.memory.Limit/decodingShare))
 		large := make(chan int, 1)
 		go func() { large <- put(largeBody) }()
 		if synctest.Wait(); len(large) > 0 || put(1) != http.StatusOK {

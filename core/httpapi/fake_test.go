@@ -285,12 +285,13 @@ type testOptions struct {
 	Credentials *credentials.Checker
 	Audit       *audit.Trail
 	MaxWatches  int
+	Memory      int64
 }
 
 // newHandler returns a handler of n with a service of its own. Its stop method closes both.
 func newHandler(n Node, o testOptions) *Handler {
 	c := o.ServiceConfig(n)
-	c.Dial, c.Credentials, c.Audit, c.Watches.Watches = o.Dial, o.Credentials, o.Audit, o.MaxWatches
+	c.Dial, c.Credentials, c.Audit, c.Watches.Watches, c.Memory = o.Dial, o.Credentials, o.Audit, o.MaxWatches, o.Memory
 	s := service.New(c)
 	s.Register(o.Calls)
 	return New(n, s, o.Options)

@@ -102,7 +102,7 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	var err error
 	if takesTag(c.command) {
 		result, applied, err = w.caller.ForwardWrite(ctx, leader, o, func(size int) bool {
-			reserved, ok := h.memory.tryReserve(size)
+			reserved, ok := h.memory.TryTake(size)
 			w.reserved += reserved
 			return ok
 		})

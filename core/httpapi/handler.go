@@ -38,10 +38,6 @@ type Options struct {
 	// descriptors left for the rest of the process. 0 is no limit.
 	MaxConns int
 
-	// Memory bounds the request and response bodies in flight, in bytes. The default is 128 MiB,
-	// and it is always enough for the largest body.
-	Memory int64
-
 	// Checks adds conditions to the node's own for GET /readyz. It may be nil.
 	Checks func() []node.Check
 
@@ -76,10 +72,6 @@ type Options struct {
 	// on the node that the client is connected to. Refused means that it was certainly not applied.
 	// It must not block. It may be nil.
 	OnLostWrite func(code string, refused bool)
-
-	// OnBackup is called when a backup has been sent in full. User is empty while access is not
-	// enforced. It may be nil.
-	OnBackup func(user string, revision uint64)
 
 	// Observe is called with the route (such as /key/{key}), status and duration of each request,
 	// including stream operations that are served individually. It may be nil.
@@ -116,7 +108,6 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.MaxBody, 4<<20)
 	setDefault(&o.RequestTimeout, 10*time.Second)
 	setDefault(&o.JoinTimeout, time.Minute)
-	setDefault(&o.Memory, 128<<20)
 	if o.Checks == nil {
 		o.Checks = func() []node.Check { return nil }
 	}
@@ -173,8 +164,7 @@ type Handler struct {
 
 	restores restoreCache
 
-	streamFailures atomic.Uint64             // see Activity
-	lastBackup     atomic.Pointer[time.Time] // when a backup was last sent in full
+	streamFailures atomic.Uint64 // see Activity
 
 	revisions *keptRevisions
 
@@ -192,10 +182,10 @@ func New(n Node, s *service.Service, o Options) *Handler {
 	h.clusterHeader = []string{h.clusterID}
 	h.start = h.opts.Now()
 	h.chunks = h.service.Watches().NewChunks(appendEvent)
-	h.memory = newMemory(h.opts.Memory)
+	h.memory = newMemory(s.Budget())
 	h.streams = opstream.NewServer(opstream.Config{
 		Node: batchNode{n, h}, ReadBarrier: h.service.Link().ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
-		MaxBody: h.maxBody, Memory: h.memory.free, Congested: n.Congested,
+		MaxBody: h.maxBody, Memory: h.memory.Free, Congested: n.Congested,
 	})
 	h.revisions = newKeptRevisions(n)
 	h.routes = h.newRoutes()

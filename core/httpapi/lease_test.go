@@ -65,7 +65,7 @@ func TestLeaseListingsWaitForMemory(t *testing.T) {
 		}
 		for _, target := range []string{"/leases", "/leases/1"} {
 			ctx, release := context.WithCancel(t.Context())
-			if !h.ReserveMemory(ctx, math.MaxInt) {
+			if !h.memory.Reserve(ctx, math.MaxInt) {
 				t.Fatal("the memory is still reserved")
 			}
 			w := call(h, "GET", target, "")
@@ -90,7 +90,7 @@ func TestRelayedListingWaitsForMemory(t *testing.T) {
 	if w := call(h, "GET", "/leases?consistency=leader", ""); w.Code != 200 {
 		t.Fatalf("got %d %s", w.Code, w.Body)
 	}
-	if !h.ReserveMemory(t.Context(), math.MaxInt) {
+	if !h.memory.Reserve(t.Context(), math.MaxInt) {
 		t.Fatal("the memory is still reserved")
 	}
 	w := call(h, "GET", "/leases?consistency=leader", "")

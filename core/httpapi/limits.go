@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"sync"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -44,44 +43,35 @@ func (q *streamQuota) End(count int) {
 	q.places = q.places[:keep]
 }
 
-const (
-	// smallBody is the size up to which bodies are not accounted for. The connection limit bounds
-	// their total.
-	smallBody = 4 << 10
-	// memoryWait is how long a request waits for memory. An operation on a stream waits longer:
-	// until its client has read the earlier results or is disconnected.
-	memoryWait       = 500 * time.Millisecond
-	resultMemoryWait = writeTimeout
-)
+// resultMemoryWait is how long an operation on a stream waits for memory: until its client has read the
+// earlier results or is disconnected.
+const resultMemoryWait = writeTimeout
 
-// memory bounds the total size of request and response bodies in flight. A body that does not fit
-// is not read.
+// memory is the node's budget, with the shares for which this API's large transactions take turns.
 type memory struct {
-	limit     int64
-	free      *semaphore.Weighted
+	service.Budget
 	decoding  *semaphore.Weighted // see beginDecoding
 	answering *semaphore.Weighted // see admitAnswer
 }
 
-func newMemory(limit int64) memory {
-	limit = max(limit, maxBodyCeiling) // otherwise the largest body would never fit
-	return memory{limit, semaphore.NewWeighted(limit), semaphore.NewWeighted(limit / decodingShare), semaphore.NewWeighted(limit / answeringShare)}
+func newMemory(b service.Budget) memory {
+	return memory{b, semaphore.NewWeighted(b.Limit / decodingShare), semaphore.NewWeighted(b.Limit / answeringShare)}
 }
 
 // reserve waits until n bytes are available, and reserves them until the response is sent.
 func (m memory) reserve(w *response, r *http.Request, n int) error {
-	if n <= smallBody {
+	if n <= service.SmallBody {
 		return nil
 	}
-	size := min(int64(n), m.limit-w.reserved)
-	if !m.free.TryAcquire(size) {
-		timeout := memoryWait
+	size := min(int64(n), m.Limit-w.reserved)
+	if !m.Free.TryAcquire(size) {
+		timeout := service.MemoryWait
 		if w.isStreamResult() {
 			timeout = resultMemoryWait
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()
-		if m.free.Acquire(ctx, size) != nil {
+		if m.Free.Acquire(ctx, size) != nil {
 			return &failure{
 				status: http.StatusServiceUnavailable, code: api.CodeBusy, retry: true,
 				detail: "the node has reached its memory limit for requests in flight; nothing was changed, try again soon",
@@ -98,14 +88,14 @@ const entryMemory = 320
 // reserveEntries enlarges the reservation for a body whose entries will take more memory than its text.
 func (m memory) reserveEntries(w *response, r *http.Request, body []byte, entries int) error {
 	size, needed := int64(len(body)), int64(entries)*entryMemory
-	if needed <= max(size, smallBody) {
+	if needed <= max(size, service.SmallBody) {
 		return nil
 	}
 	// Requests that wait while they hold memory could block each other. A stream does hold its bodies, so
 	// no request asks for everything.
 	held := w.reserved
 	m.release(w, 0)
-	return m.reserve(w, r, int(held+min(needed, (m.limit-size)/3*2)))
+	return m.reserve(w, r, int(held+min(needed, (m.Limit-size)/3*2)))
 }
 
 // Bodies above largeBody are decoded only while they add up to at most 1/decodingShare of the limit. Such
@@ -122,31 +112,15 @@ func (m memory) beginDecoding(body []byte) (end func()) {
 	if len(body) <= largeBody {
 		return func() {}
 	}
-	size := min(int64(len(body)), m.limit/decodingShare)
+	size := min(int64(len(body)), m.Limit/decodingShare)
 	_ = m.decoding.Acquire(context.Background(), size) // fails only if its context ends
 	return func() { m.decoding.Release(size) }
-}
-
-// ReserveMemory counts n bytes of a request or response of another API toward [Options.Memory], until ctx is done.
-// It waits briefly for them, and reports whether it succeeded.
-func (h *Handler) ReserveMemory(ctx context.Context, n int) bool {
-	if n <= smallBody {
-		return true
-	}
-	size := min(int64(n), h.memory.limit)
-	waiting, cancel := context.WithTimeout(ctx, memoryWait)
-	defer cancel()
-	if h.memory.free.Acquire(waiting, size) != nil {
-		return false
-	}
-	context.AfterFunc(ctx, func() { h.memory.free.Release(size) })
-	return true
 }
 
 // release reduces the reservation of w to at most beyond bytes.
 func (m memory) release(w *response, beyond int64) {
 	if w.reserved > beyond {
-		m.free.Release(w.reserved - beyond)
+		m.Free.Release(w.reserved - beyond)
 		w.reserved = beyond
 	}
 }
@@ -158,7 +132,7 @@ func (m memory) finish(w *response) {
 		return
 	}
 	release := func() {
-		m.free.Release(reserved)
+		m.Free.Release(reserved)
 		m.answering.Release(answering)
 	}
 	if result, is := w.ResponseWriter.(*recorder); is {

@@ -209,9 +209,9 @@ func TestUsersAreLimited(t *testing.T) {
 }
 
 func hasFree(h *Handler, n int64) bool {
-	has := h.memory.free.TryAcquire(n)
+	has := h.memory.Free.TryAcquire(n)
 	if has {
-		h.memory.free.Release(n)
+		h.memory.Free.Release(n)
 	}
 	return has
 }
@@ -219,7 +219,7 @@ func hasFree(h *Handler, n int64) bool {
 // wantNothingReserved checks that a handler has all of its memory back.
 func wantNothingReserved(t *testing.T, h *Handler) {
 	t.Helper()
-	if !hasFree(h, h.memory.limit) {
+	if !hasFree(h, h.memory.Limit) {
 		t.Error("some of the memory is held for ever")
 	}
 }
@@ -231,7 +231,7 @@ func TestUploadsAreBounded(t *testing.T) {
 	h := newHandler(n, testOptions{Memory: 1}) // the minimum
 	s := serveHandler(t, h)
 	const size = 1 << 20
-	fits := int(h.memory.limit / size)
+	fits := int(h.memory.Limit / size)
 	uploads := make([]net.Conn, fits+5)
 	for i := range uploads {
 		conn, err := net.Dial("tcp", addr(s))
@@ -242,7 +242,7 @@ func TestUploadsAreBounded(t *testing.T) {
 		_ = conn.SetDeadline(time.Now().Add(time.Minute))
 		_, _ = fmt.Fprintf(conn, "PUT /key/%d HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", i, size)
 		if i < fits {
-			waitUntil(t, "the upload is under way", func() bool { return !hasFree(h, h.memory.limit-int64(i*size)) })
+			waitUntil(t, "the upload is under way", func() bool { return !hasFree(h, h.memory.Limit-int64(i*size)) })
 		}
 		uploads[i] = conn
 	}
@@ -267,7 +267,7 @@ func TestUploadsAreBounded(t *testing.T) {
 			}
 		}
 	}
-	waitUntil(t, "all is given back", func() bool { return hasFree(h, h.memory.limit) })
+	waitUntil(t, "all is given back", func() bool { return hasFree(h, h.memory.Limit) })
 }
 
 func waitUntil(t *testing.T, what string, holds func() bool) {
@@ -326,7 +326,7 @@ func TestResultsAreBounded(t *testing.T) {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			if hasFree(h, h.memory.limit/2) {
+			if hasFree(h, h.memory.Limit/2) {
 				t.Errorf("%s: the results that wait hold no memory", read.Target)
 			}
 			for in := bufio.NewReader(resp.Body); ; {
@@ -351,7 +351,7 @@ func TestUnpackedValuesAreBounded(t *testing.T) {
 	n.keys["packed"] = node.Read{Found: true, Value: packed.Value}
 	n.keys["plain"] = node.Read{Found: true, Value: fsm.ValueOf(make([]byte, 1<<20))}
 	h := newHandler(n, testOptions{Memory: 1})
-	if !h.memory.free.TryAcquire(h.memory.limit) {
+	if !h.memory.Free.TryAcquire(h.memory.Limit) {
 		t.Fatal("it is held already")
 	}
 	if w := call(h, "GET", "/key/plain?raw", ""); w.Code != http.StatusOK {
@@ -359,7 +359,7 @@ func TestUnpackedValuesAreBounded(t *testing.T) {
 	}
 	w := call(h, "GET", "/key/packed?raw", "")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeBusy)
-	h.memory.free.Release(h.memory.limit)
+	h.memory.Free.Release(h.memory.Limit)
 	if w := call(h, "GET", "/key/packed?raw", ""); w.Code != http.StatusOK || w.Body.Len() != 1<<20 {
 		t.Errorf("a packed value: got %d with %d bytes", w.Code, w.Body.Len())
 	}
@@ -372,12 +372,12 @@ func TestLargeAnswersAreBounded(t *testing.T) {
 	n := newFake("n1")
 	n.keys["a"] = node.Read{Found: true, Value: fsm.ValueOf(make([]byte, 1<<20))}
 	h := newHandler(n, testOptions{Memory: 1})
-	if !h.memory.free.TryAcquire(h.memory.limit) {
+	if !h.memory.Free.TryAcquire(h.memory.Limit) {
 		t.Fatal("it is held already")
 	}
 	w := call(h, "GET", "/key/a", "")
 	wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeBusy)
-	h.memory.free.Release(h.memory.limit)
+	h.memory.Free.Release(h.memory.Limit)
 	if w := call(h, "GET", "/key/a", ""); w.Code != http.StatusOK {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}

@@ -85,7 +85,7 @@ func (h *Handler) Activity() Activity {
 	}
 	a.Forwarded, a.Unforwarded = h.service.Forwarded()
 	a.StreamWrites, a.StreamReads = h.streams.Batched()
-	if at := h.lastBackup.Load(); at != nil {
+	if at := h.service.LastBackup(); at != nil {
 		a.BackedUp = *at
 	}
 	return a

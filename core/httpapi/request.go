@@ -15,6 +15,7 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/jsoncheck"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // pathArg is the parse step of a route that has nothing to parse.
@@ -161,13 +162,9 @@ func weight(parameters string) float64 {
 	return 1
 }
 
-// maxBodyCeiling bounds a body regardless of the settings. Its values become one log entry, and
-// raft-wal accepts entries of up to 64 MiB.
-const maxBodyCeiling = 48 << 20
-
 // maxBody returns the size limit of a body. The largest value fits even in base64.
 func (h *Handler) maxBody() int {
-	return max(h.opts.MaxBody, min(maxBodyCeiling, h.node.Limits().Value/2*3))
+	return max(h.opts.MaxBody, min(service.MaxBody, h.node.Limits().Value/2*3))
 }
 
 // noBody is the [bodyFunc] of a call that takes no body. It refuses one, because a client that

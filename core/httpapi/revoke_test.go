@@ -237,7 +237,7 @@ func TestBackupEndsWithAccess(t *testing.T) {
 			wantOpen(t, ended, time.Second)
 			g.change(t, lose(token))
 			wantEnd(t, ended, "")
-			if g.handler.lastBackup.Load() != nil {
+			if g.handler.service.LastBackup() != nil {
 				t.Error("the whole backup was sent")
 			}
 		})

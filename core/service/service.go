@@ -51,6 +51,8 @@ type Config struct {
 	Dial leaderlink.Dial
 	// Watches limits the watches of all APIs, by default to 10,000. One client gets most of them, but never all.
 	Watches watch.Limits
+	// Memory is the limit of the [Budget]. The default is 128 MiB, and it is always enough for the largest body.
+	Memory int64
 
 	// Credentials checks passwords and tokens. [New] sets its Used hook. If it is nil, clients
 	// cannot log in and access cannot be enforced.
@@ -69,6 +71,10 @@ type Config struct {
 	// TraceForward is called before an operation is forwarded to the leader, with which the header is
 	// sent. It and end may be nil.
 	TraceForward func(ctx context.Context, leader node.Peer) (header http.Header, end func(status int, err error))
+
+	// OnBackup is called when a backup has been sent in full. User is empty while access is not
+	// enforced. It may be nil.
+	OnBackup func(user string, revision uint64)
 
 	Logger  *slog.Logger
 	Audit   *audit.Trail  // nil disables auditing
@@ -96,6 +102,8 @@ type Service struct {
 	order      writeOrder
 	forwards   forwardStats
 	watches    *watch.Hub
+	budget     Budget
+	lastBackup atomic.Pointer[time.Time]
 	limiter    ratelimit.Limiter
 	tokenCache *tokenCache
 	revoker    *revoker
@@ -109,7 +117,7 @@ type Service struct {
 // New returns a service. Close it when the node stops.
 func New(c Config) *Service {
 	c.Watches.Watches = cmp.Or(c.Watches.Watches, 10_000)
-	s := &Service{cfg: c, tokenCache: newTokenCache(), background: newBackground()}
+	s := &Service{cfg: c, budget: newBudget(c.Memory), tokenCache: newTokenCache(), background: newBackground()}
 	s.link = leaderlink.New(c.Node, c.ClusterID, c.Dial)
 	s.link.UsePeerPort(c.PeerPort)
 	s.writes, s.order.node = inflight.Of(c.Node), c.Node

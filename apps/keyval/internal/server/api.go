@@ -35,9 +35,9 @@ func (s *server) serveAPI(ctx context.Context) error {
 	s.disk.measure(s.id.Dir)
 	o := httpapi.Options{
 		Forward: s.cfg.Forward, Consistency: s.cfg.Consistency, Version: s.cfg.Version, Logger: s.log,
-		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, Memory: s.limits.memory, MemoryOf: s.memoryOf,
+		Checks: s.checks, Shadow: s.shadowStatus, Usage: s.usage, MemoryOf: s.memoryOf,
 		Observe: s.counts.Request, Diagnose: s.diagnose, Overview: s.newOverview().build,
-		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite, OnBackup: s.timeline.Backup,
+		Timeline: s.newTimelineCollector().collect, OnLostWrite: s.timeline.LostWrite,
 	}
 	s.security.ConfigureAPI(&o)
 	if err := s.addon.ConfigureAPI(ctx, s.parts(), &o); err != nil {
@@ -46,7 +46,8 @@ func (s *server) serveAPI(ctx context.Context) error {
 	c := o.ServiceConfig(s.node)
 	c.Credentials = credentials.NewChecker(credentials.Config{Rules: s.node.Access, EtcdTokenTTL: s.cfg.EtcdTokenTTL})
 	c.Watches = watch.Limits{Watches: cmp.Or(s.cfg.MaxWatches, defaultMaxWatches), Bytes: s.limits.watchMemory()}
-	c.Dial, c.Audit = s.security.MemberDial(), s.audit.trail
+	c.Dial, c.Memory = s.security.MemberDial(), s.limits.memory
+	c.Audit, c.OnBackup = s.audit.trail, s.timeline.Backup
 	s.service = service.New(c)
 	s.service.Link().Preconnect(s.node.Cluster)
 	h := httpapi.New(s.node, s.service, o)

@@ -252,7 +252,7 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	var write *service.Write
 	if answerFrom[name] != nil {
 		write = &service.Write{Unknown: leavesUnknown, Reserve: func(size int) bool {
-			return s.HTTP.TryReserveMemory(untilSent(ctx), 2*size) // it is decoded, and encoded again
+			return s.service.Budget().TryReserve(untilSent(ctx), 2*size) // it is decoded, and encoded again
 		}}
 	}
 	reply, err := callerIn(ctx).ForwardCall(ctx, leader, name, body, write)

@@ -71,11 +71,12 @@ type testOptions struct {
 	Credentials *credentials.Checker
 	Audit       *audit.Trail
 	Watches     watch.Limits
+	OnBackup    func(user string, revision uint64)
 }
 
 func (o testOptions) start(n httpapi.Node) (*service.Service, *httpapi.Handler) {
 	c := o.ServiceConfig(n)
-	c.Dial, c.Credentials, c.Audit, c.Watches = o.Dial, o.Credentials, o.Audit, o.Watches
+	c.Dial, c.Credentials, c.Audit, c.Watches, c.OnBackup = o.Dial, o.Credentials, o.Audit, o.Watches, o.OnBackup
 	s := service.New(c)
 	return s, httpapi.New(n, s, o.Options)
 }

@@ -85,7 +85,7 @@ func TestForwardedAnswerCountsTowardMemory(t *testing.T) {
 					filled, free := context.WithCancel(t.Context())
 					defer free()
 					for n, full := range map[*virtualNode]bool{leader: c.fullLeader, follower: c.fullFollower} {
-						if full && !n.server.HTTP.ReserveMemory(filled, requestMemory-value/2) {
+						if full && !n.server.service.Budget().Reserve(filled, requestMemory-value/2) {
 							t.Fatal("the memory is in use")
 						}
 					}
@@ -105,7 +105,7 @@ func TestForwardedAnswerCountsTowardMemory(t *testing.T) {
 					}
 					free()
 					for _, n := range w.nodes {
-						if !n.server.HTTP.ReserveMemory(t.Context(), requestMemory) {
+						if !n.server.service.Budget().Reserve(t.Context(), requestMemory) {
 							t.Errorf("%s has not released its memory", n.ID())
 						}
 					}

@@ -132,7 +132,7 @@ func TestLargeAnswerNeedsNoMemoryForRequests(t *testing.T) {
 	n := startNodes(t, 1)[0]
 	key, value := []byte("a"), strings.Repeat("a", 2*largeRequest)
 	put(t, n, "a", value)
-	await(t, "all memory", func() bool { return n.server.HTTP.ReserveMemory(t.Context(), math.MaxInt) })
+	await(t, "all memory", func() bool { return n.server.service.Budget().Reserve(t.Context(), math.MaxInt) })
 	read := must[*pb.TxnResponse](t)(n.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{reading(&pb.RangeRequest{Key: key})}}))
 	deletion := must[*pb.DeleteRangeResponse](t)(n.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: key, PrevKv: true}))
 	for _, got := range [][]*mvccpb.KeyValue{read.Responses[0].GetResponseRange().Kvs, deletion.PrevKvs} {

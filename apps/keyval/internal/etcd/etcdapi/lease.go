@@ -117,7 +117,7 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 			count++
 		}
 	}
-	if !s.HTTP.ReserveMemory(untilSent(ctx), count*listedLeaseMemory) {
+	if !s.service.Budget().Reserve(untilSent(ctx), count*listedLeaseMemory) {
 		return nil, errNoMemory
 	}
 	answer := &pb.LeaseLeasesResponse{Header: s.header(s.node.Revision()), Leases: make([]*pb.LeaseStatus, 0, count)}

@@ -261,7 +261,7 @@ func TestLeaseListingWaitsForMemory(t *testing.T) {
 	}
 	ctx, release := context.WithCancel(t.Context())
 	defer release()
-	if !n.server.HTTP.ReserveMemory(ctx, math.MaxInt) {
+	if !n.server.service.Budget().Reserve(ctx, math.MaxInt) {
 		t.Fatal("the memory is reserved already")
 	}
 	_, err := n.LeaseLeases(t.Context(), &pb.LeaseLeasesRequest{})
@@ -271,7 +271,7 @@ func TestLeaseListingWaitsForMemory(t *testing.T) {
 		r, _ := n.LeaseLeases(t.Context(), &pb.LeaseLeasesRequest{})
 		return len(r.GetLeases()) == leases
 	})
-	await(t, "the listing has released its memory", func() bool { return n.server.HTTP.ReserveMemory(t.Context(), math.MaxInt) })
+	await(t, "the listing has released its memory", func() bool { return n.server.service.Budget().Reserve(t.Context(), math.MaxInt) })
 }
 
 // renewBatch serves renewals as if they had arrived together on a stream with ctx.

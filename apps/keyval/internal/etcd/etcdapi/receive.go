@@ -70,7 +70,7 @@ func (in *incoming) reserve(ctx context.Context, size int) error {
 	in.done()
 	ctx, release := context.WithTimeout(ctx, 2*in.s.Timeout)
 	in.release = release
-	for !in.s.HTTP.ReserveMemory(ctx, size) {
+	for !in.s.service.Budget().Reserve(ctx, size) {
 		if ctx.Err() != nil {
 			return rpctypes.ErrGRPCRequestTooManyRequests
 		}

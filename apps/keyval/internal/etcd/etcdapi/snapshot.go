@@ -119,7 +119,7 @@ func (s *Server) writeSnapshot(ctx context.Context, to io.Writer, size chan<- ui
 	}
 	size <- snapshot.Size()
 	if current {
-		return s.HTTP.WriteBackup(callerIn(ctx), to, snapshot, view.Revision)
+		return callerIn(ctx).WriteBackup(to, snapshot, view.Revision)
 	}
 	// It does not count as a backup: a node that is cut off must not silence the alert for missing ones.
 	s.Logger.Warn("sending a snapshot without a leader: other members may have newer data",
