@@ -485,17 +485,8 @@ func lostAccess(why error) error {
 	return why
 }
 
-// subcall makes a call as part of another call, for the same client.
-func subcall[Q proto.Message, A any](ctx context.Context, s *Server, name string, request Q, call func(context.Context, Q) (A, error)) (answer A, err error) {
-	got, err := s.serve(ctx, name, request, func(ctx context.Context, r any) (any, error) { return call(ctx, r.(Q)) })
-	if err != nil {
-		return answer, err
-	}
-	return got.(A), nil
-}
-
-// keysSubcall is like subcall, for the calls that [Server.handle] serves itself.
-func keysSubcall[A proto.Message](ctx context.Context, s *Server, name string, request proto.Message) (answer A, err error) {
+// subcall makes a call as part of another call, for the same client. [Server.handle] must serve it itself.
+func subcall[A proto.Message](ctx context.Context, s *Server, name string, request proto.Message) (answer A, err error) {
 	got, err := s.serve(ctx, name, request, nil)
 	if err != nil {
 		return answer, err

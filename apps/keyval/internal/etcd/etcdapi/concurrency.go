@@ -48,7 +48,7 @@ func (l lockServer) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3lockp
 
 // Unlock implements v3lockpb.LockServer.
 func (l lockServer) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lockpb.UnlockResponse, error) {
-	deleted, err := keysSubcall[*pb.DeleteRangeResponse](ctx, l.s, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: r.Key})
+	deleted, err := subcall[*pb.DeleteRangeResponse](ctx, l.s, pb.KV_DeleteRange_FullMethodName, &pb.DeleteRangeRequest{Key: r.Key})
 	if err != nil {
 		return nil, textOnly(err)
 	}
@@ -117,7 +117,7 @@ func (e electionServer) whileElected(ctx context.Context, elected *v3electionpb.
 	if elected == nil {
 		return nil, errNoKey
 	}
-	return keysSubcall[*pb.TxnResponse](ctx, e.s, pb.KV_Txn_FullMethodName, &pb.TxnRequest{
+	return subcall[*pb.TxnResponse](ctx, e.s, pb.KV_Txn_FullMethodName, &pb.TxnRequest{
 		Compare: []*pb.Compare{{
 			Key: elected.Key, Target: pb.Compare_CREATE, Result: pb.Compare_EQUAL, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: elected.Rev},
 		}},
@@ -127,7 +127,7 @@ func (e electionServer) whileElected(ctx context.Context, elected *v3electionpb.
 
 // Leader implements v3electionpb.ElectionServer.
 func (e electionServer) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3electionpb.LeaderResponse, error) {
-	answer, err := keysSubcall[*pb.RangeResponse](ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queueOf(r.Name)))
+	answer, err := subcall[*pb.RangeResponse](ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queueOf(r.Name)))
 	if err == nil && len(answer.Kvs) == 0 {
 		err = errNoElected
 	}
@@ -144,7 +144,7 @@ func (e electionServer) Observe(r *v3electionpb.LeaderRequest, stream v3election
 	ctx, end := whileAllowed(stream.Context(), service.ToRead(fsm.Prefix(string(queue))))
 	defer end()
 	for {
-		answer, err := keysSubcall[*pb.RangeResponse](ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue))
+		answer, err := subcall[*pb.RangeResponse](ctx, e.s, pb.KV_Range_FullMethodName, oldestIn(queue))
 		if err != nil {
 			return textOnly(cmp.Or(context.Cause(ctx), err))
 		}
@@ -202,7 +202,7 @@ const sessionTTL = 60
 // contend adds a client to a queue, or finds its existing place, and writes its value there.
 func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []byte) (*contender, error) {
 	if lease == 0 {
-		granted, err := subcall(ctx, s, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{TTL: sessionTTL}, s.LeaseGrant)
+		granted, err := subcall[*pb.LeaseGrantResponse](ctx, s, pb.Lease_LeaseGrant_FullMethodName, &pb.LeaseGrantRequest{TTL: sessionTTL})
 		if err != nil {
 			return nil, err
 		}
@@ -217,7 +217,7 @@ func (s *Server) contend(ctx context.Context, name []byte, lease int64, value []
 	}}
 	// If the client gives up meanwhile, the result is still needed to remove its key.
 	answer, err := repeat(ctx, func() (*pb.TxnResponse, error) {
-		return keysSubcall[*pb.TxnResponse](context.WithoutCancel(ctx), s, pb.KV_Txn_FullMethodName, t)
+		return subcall[*pb.TxnResponse](context.WithoutCancel(ctx), s, pb.KV_Txn_FullMethodName, t)
 	})
 	if err != nil {
 		return nil, err
@@ -269,7 +269,7 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 		SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND,
 	}
 	for {
-		next, err := keysSubcall[*pb.RangeResponse](ctx, c.s, pb.KV_Range_FullMethodName, before)
+		next, err := subcall[*pb.RangeResponse](ctx, c.s, pb.KV_Range_FullMethodName, before)
 		if err != nil {
 			return nil, false, err
 		}
@@ -283,7 +283,7 @@ func (c *contender) wait(ctx context.Context) (now *pb.ResponseHeader, first boo
 			return nil, false, err
 		}
 	}
-	own, err := keysSubcall[*pb.RangeResponse](ctx, c.s, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: c.key})
+	own, err := subcall[*pb.RangeResponse](ctx, c.s, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: c.key})
 	if err != nil {
 		return nil, false, err
 	}
@@ -317,7 +317,7 @@ func (c *contender) leave(ctx context.Context) {
 		Success: remove,
 	}
 	ctx = withCaller(context.WithoutCancel(ctx), callerIn(ctx).Detached()) // its token may be revoked
-	_, err := keysSubcall[*pb.TxnResponse](withClient(ctx, nil), c.s, pb.KV_Txn_FullMethodName, t)
+	_, err := subcall[*pb.TxnResponse](withClient(ctx, nil), c.s, pb.KV_Txn_FullMethodName, t)
 	if err != nil {
 		c.s.Logger.Info("could not remove a client from the queue: its key stays until its lease ends", "key", string(c.key), "error", err)
 	}

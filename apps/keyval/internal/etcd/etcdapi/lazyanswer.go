@@ -33,6 +33,10 @@ func (s *Server) handle(ctx context.Context, request any, handler grpc.UnaryHand
 		return s.serveDeletion(ctx, r)
 	case *pb.TxnRequest:
 		return s.serveTxn(ctx, r)
+	case *pb.LeaseGrantRequest: // these two are here for subcall
+		return s.LeaseGrant(ctx, r)
+	case *pb.LeaseKeepAliveRequest:
+		return s.renew(ctx, r)
 	}
 	return handler(ctx, request)
 }

@@ -230,7 +230,7 @@ func throttle(ctx context.Context, c *Caller) error {
 func (s *Server) keep(ctx context.Context, r *renewal) {
 	defer close(r.done)
 	r.answer, r.err = repeat(ctx, func() (*pb.LeaseKeepAliveResponse, error) {
-		return subcall(ctx, s, renewCall, r.request, s.renew)
+		return subcall[*pb.LeaseKeepAliveResponse](ctx, s, renewCall, r.request)
 	})
 }
 
