@@ -88,10 +88,10 @@ func withheld() *mux.Result {
 	return &mux.Result{Status: f.status, Fields: fields, Body: body}
 }
 
-func (h *Handler) sendWithheld(w *response) {
+func (w *response) sendWithheld() {
 	result := withheld()
 	w.Header().Set(leaderlink.HeaderApplied, "true")
-	h.send(w, result.Status, typeProblem, result.Body)
+	w.send(result.Status, typeProblem, result.Body)
 	w.status = http.StatusOK // for metrics and logs, the write has succeeded
 }
 
@@ -99,10 +99,10 @@ func (h *Handler) sendWithheld(w *response) {
 type spillFunc func(b []byte) []byte
 
 // sendInPieces sends the JSON that build returns, after any that it has spilled.
-func (h *Handler) sendInPieces(w *response, build func(spillFunc) []byte) {
+func (w *response) sendInPieces(build func(spillFunc) []byte) {
 	write := func(b []byte) {
 		if !w.started {
-			h.send(w, http.StatusOK, typeJSON, nil)
+			w.send(http.StatusOK, typeJSON, nil)
 		}
 		_, _ = w.Write(b) // fails only if the client is gone
 	}
@@ -116,6 +116,6 @@ func (h *Handler) sendInPieces(w *response, build func(spillFunc) []byte) {
 	if w.started {
 		write(rest)
 	} else {
-		h.send(w, http.StatusOK, typeJSON, rest)
+		w.send(http.StatusOK, typeJSON, rest)
 	}
 }

@@ -54,7 +54,7 @@ func printable(text string) string {
 	}, strings.ToValidUTF8(text[:min(len(text), maxArchiveText)], ""))
 }
 
-func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func postArchive(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	const example = `{"name":"s3://backups/prod","keep_seconds":604800,"to":"2027-01-01T17:42:00Z"}`
 	var a api.Archive
 	if err := decodeObject(body, &a, example); err != nil {
@@ -78,15 +78,15 @@ func (h *Handler) postArchive(_ *response, _ *http.Request, _ string, body []byt
 		}
 		earlier = &commandpb.EarlierCluster{ClusterId: printable(e.ClusterID), Revision: e.Revision, TimeMs: toMillis(e.Time)}
 	}
-	return proposal{reply: h.sendWritten, command: command.ReportArchive(&commandpb.Archive{
+	return proposal{reply: sendWritten, command: command.ReportArchive(&commandpb.Archive{
 		Name: a.Name, KeepSeconds: a.KeepSeconds, IntervalSeconds: a.IntervalSeconds,
 		FromMs: toMillis(a.From), ToMs: toMillis(a.To), LastGapMs: toMillis(a.LastGap), Error: printable(a.Error),
 		VerifiedMs: toMillis(a.Verified), VerifyError: printable(a.VerifyError), Earlier: earlier,
 	})}, nil
 }
 
-func (h *Handler) deleteArchive(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
-	return proposal{command: command.ForgetArchive(name), reply: h.sendWritten}, checkArchiveName(name)
+func deleteArchive(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
+	return proposal{command: command.ForgetArchive(name), reply: sendWritten}, checkArchiveName(name)
 }
 
 // toMillis returns Unix milliseconds, or 0 for the zero time.

@@ -38,7 +38,7 @@ func (h *Handler) sendBackup(w *response, r *http.Request, snapshot *fsm.Snapsho
 	setReadHeaders(header, info, node.Read{Revision: revision, Term: h.node.Term()})
 	header[contentType] = typeBytes
 	header["Content-Disposition"] = []string{fmt.Sprintf(`attachment; filename="keyval-%d.backup"`, revision)}
-	h.setCommon(header)
+	w.setCommon(header)
 	w.WriteHeader(http.StatusOK)
 	if r.Method == http.MethodHead {
 		return nil

@@ -63,13 +63,13 @@ func (h *Handler) sendCall(ctx context.Context, w *response, o service.Origin, n
 		return err
 	}
 	if notAdmitted != nil {
-		h.sendWithheld(w)
+		w.sendWithheld()
 		return nil
 	}
 	if refused {
 		w.Header().Set(leaderlink.HeaderCallError, "true")
 	}
-	h.send(w, http.StatusOK, typeBytes, reply)
+	w.send(http.StatusOK, typeBytes, reply)
 	return nil
 }
 

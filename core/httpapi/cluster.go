@@ -60,7 +60,7 @@ func (h *Handler) getStatus(w *response, _ *http.Request, _ string) error {
 	for _, l := range s.Leaderships {
 		status.Leaderships = append(status.Leaderships, api.Leadership{Leader: l.Leader, Term: l.Term, Since: l.Since})
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, status)
+	return w.sendJSON(http.StatusOK, typeJSON, status)
 }
 
 // silentMembers returns a warning for each member that the leader has not heard from for a long
@@ -117,7 +117,7 @@ func (h *Handler) getChecksums(w *response, _ *http.Request, _ string) error {
 	for index, sum := range h.node.Checksums() {
 		sums.Checksums[index] = formatHex(sum)
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, sums)
+	return w.sendJSON(http.StatusOK, typeJSON, sums)
 }
 
 // leaderViewTimeout bounds how long GET /cluster waits for the leader's view before it falls back
@@ -133,12 +133,12 @@ func (h *Handler) getCluster(w *response, r *http.Request, _ string) error {
 		defer cancel()
 		result, err := w.caller.Forward(ctx, leader, mux.Operation{Method: r.Method, Target: r.URL.RequestURI()})
 		if err == nil && result.Status == http.StatusOK {
-			h.relayResponse(w, leader, result)
+			w.relayResponse(leader, result)
 			return nil
 		}
 		h.opts.Logger.Debug("the leader did not return the cluster status; using the local view", "leader", leader.ID, "error", err)
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, h.cluster(r))
+	return w.sendJSON(http.StatusOK, typeJSON, h.cluster(r))
 }
 
 func (h *Handler) cluster(r *http.Request) api.Cluster {
@@ -213,7 +213,7 @@ func (h *Handler) postJoin(w *response, _ *http.Request, _ string, body []byte) 
 			if request.Announce && result.Role == node.RoleNonvoter {
 				status = http.StatusAccepted
 			}
-			return h.sendJSON(w, status, typeJSON, resp)
+			return w.sendJSON(status, typeJSON, resp)
 		},
 	}, nil
 }
@@ -229,7 +229,7 @@ func (h *Handler) deleteMember(w *response, r *http.Request, id string, _ []byte
 			if err := h.node.Remove(ctx, id, force); err != nil {
 				return err
 			}
-			return h.sendJSON(w, http.StatusOK, typeJSON, api.RemoveResponse{ID: id})
+			return w.sendJSON(http.StatusOK, typeJSON, api.RemoveResponse{ID: id})
 		},
 	}, nil
 }
@@ -386,7 +386,7 @@ func (h *Handler) patchMember(w *response, r *http.Request, id string, body []by
 			if err != nil {
 				return err
 			}
-			return h.sendJSON(w, http.StatusOK, typeJSON, h.member(r, id))
+			return w.sendJSON(http.StatusOK, typeJSON, h.member(r, id))
 		},
 	}, nil
 }
@@ -413,7 +413,7 @@ func (h *Handler) postLeader(w *response, _ *http.Request, _ string, body []byte
 			if err != nil {
 				return err
 			}
-			return h.sendJSON(w, http.StatusOK, typeJSON, api.LeadRequest{ID: leader})
+			return w.sendJSON(http.StatusOK, typeJSON, api.LeadRequest{ID: leader})
 		},
 	}, nil
 }

@@ -93,7 +93,7 @@ func (h *Handler) fail(w *response, r *http.Request, err error) {
 		}
 	}
 	if f.status >= http.StatusInternalServerError && wantsEventStream(r) {
-		h.setCommon(w.Header())
+		w.setCommon(w.Header())
 		RetryEventStream(w, r, problem)
 		return
 	}
@@ -119,7 +119,7 @@ func (h *Handler) fail(w *response, r *http.Request, err error) {
 	} else if r.Body != nil && r.Body != http.NoBody {
 		defer respondEarly(w, r)()
 	}
-	_ = h.sendJSON(w, f.status, typeProblem, problem) // strings always marshal
+	_ = w.sendJSON(f.status, typeProblem, problem) // strings always marshal
 }
 
 func (f *failure) problem() api.Problem {

@@ -132,7 +132,7 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	if c.relayed != nil && result.Status == http.StatusOK {
 		c.relayed(result.Body)
 	}
-	h.relayResponse(w, leader, result)
+	w.relayResponse(leader, result)
 	return nil
 }
 
@@ -155,7 +155,7 @@ func problemCode(result *mux.Result) string {
 }
 
 // relayResponse sends the leader's response to the client.
-func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Result) {
+func (w *response) relayResponse(leader node.Peer, result *mux.Result) {
 	header := w.Header()
 	header[headerNode] = []string{leader.ID}
 	for name, values := range result.Fields.Header() {
@@ -164,7 +164,7 @@ func (h *Handler) relayResponse(w *response, leader node.Peer, result *mux.Resul
 			header[name] = values
 		}
 	}
-	h.setCommon(header)
+	w.setCommon(header)
 	if result.Status >= http.StatusBadRequest {
 		w.code = problemCode(result)
 	}

@@ -158,7 +158,7 @@ type Handler struct {
 	memory  memory
 	routes  routes
 	origin  *http.CrossOriginProtection
-	nodeID  []string // as a header value, shared by all responses
+	sender  sender
 
 	readDeadline sharedDeadline // of linearizable reads
 
@@ -168,18 +168,17 @@ type Handler struct {
 
 	revisions *keptRevisions
 
-	clusterID     string
-	clusterHeader []string // the same as a header value
+	clusterID string
 }
 
 // New returns the handler of n, whose service was created from [Options.ServiceConfig]. Close it when its
 // server is shut down, and then the service.
 func New(n Node, s *service.Service, o Options) *Handler {
 	h := &Handler{
-		node: n, service: s, opts: o.withDefaults(), nodeID: []string{n.ID()},
+		node: n, service: s, opts: o.withDefaults(),
 		origin: http.NewCrossOriginProtection(), clusterID: n.Status().ClusterID,
 	}
-	h.clusterHeader = []string{h.clusterID}
+	h.sender = sender{n, []string{n.ID()}, []string{h.clusterID}}
 	h.start = h.opts.Now()
 	h.chunks = h.service.Watches().NewChunks(appendEvent)
 	h.memory = newMemory(s.Budget())
@@ -235,6 +234,7 @@ func (h *Handler) recoverPanic(w *response, r *http.Request) {
 // started.
 type response struct {
 	http.ResponseWriter
+	from      *sender
 	started   bool
 	status    int             // valid once started
 	code      string          // problem code, if the request failed
@@ -253,12 +253,18 @@ type response struct {
 	traceEnd  func(TraceEnd) // ends the trace; nil if the request is not traced
 }
 
+// sender is what the headers of a response tell about its node.
+type sender struct {
+	node              Node
+	nodeID, clusterID []string // as header values, shared by all responses
+}
+
 var responsePool = sync.Pool{New: func() any { return new(response) }}
 
 // newResponse returns the response to r. Stream is the caller of the stream that carries r, or nil.
 func (h *Handler) newResponse(rw http.ResponseWriter, r *http.Request, stream *service.Caller) *response {
 	w := responsePool.Get().(*response)
-	w.ResponseWriter, w.stream, w.proof = rw, stream, proof{h, r}
+	w.ResponseWriter, w.from, w.stream, w.proof = rw, &h.sender, stream, proof{h, r}
 	w.caller = h.service.NewRequest(r.Context(), w.proof.origin(), stream)
 	return w
 }
@@ -317,22 +323,22 @@ const (
 const chunkedAbove = 2000
 
 // setCommon sets the headers that all responses have.
-func (h *Handler) setCommon(header http.Header) {
+func (w *response) setCommon(header http.Header) {
 	header["Cache-Control"] = noStore
 	header["X-Content-Type-Options"] = noSniff
 	if header[headerNode] == nil {
-		header[headerNode] = h.nodeID
+		header[headerNode] = w.from.nodeID
 	}
-	header[api.HeaderCluster] = h.clusterHeader
+	header[api.HeaderCluster] = w.from.clusterID
 }
 
 // send writes a response. The caller has already set all headers except the common ones.
-func (h *Handler) send(w *response, status int, mediaType []string, body []byte) {
+func (w *response) send(status int, mediaType []string, body []byte) {
 	header := w.Header()
 	if mediaType != nil {
 		header[contentType] = mediaType
 	}
-	h.setCommon(header)
+	w.setCommon(header)
 	if len(body) > chunkedAbove || status >= http.StatusBadRequest { // respondEarly flushes an error
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
@@ -342,11 +348,11 @@ func (h *Handler) send(w *response, status int, mediaType []string, body []byte)
 	}
 }
 
-func (h *Handler) sendJSON(w *response, status int, mediaType []string, v any) error {
+func (w *response) sendJSON(status int, mediaType []string, v any) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	h.send(w, status, mediaType, append(body, '\n'))
+	w.send(status, mediaType, append(body, '\n'))
 	return nil
 }

@@ -302,7 +302,7 @@ func (h *Handler) getHistory(w *response, r *http.Request, q pastQuery, info rea
 	b = appendMoment(append(b, `,"begin":`...), page.Begin)
 	*body = append(appendMoment(append(b, `,"complete":`...), page.Complete), "}\n"...)
 	setReadHeaders(w.Header(), info, node.Read{Revision: page.Revision, Term: h.node.Term()})
-	h.send(w, http.StatusOK, typeJSON, *body)
+	w.send(http.StatusOK, typeJSON, *body)
 	return nil
 }
 
@@ -374,7 +374,7 @@ func (h *Handler) getDiff(w *response, r *http.Request, q pastQuery, info readIn
 	b = appendList(b, page.Items, func(b []byte, d *fsm.Difference) []byte { return appendDifference(b, d, q.keysOnly) })
 	*body = q.appendEnd(b, then, page)
 	setReadHeaders(w.Header(), info, node.Read{Revision: page.Now, Term: h.node.Term()})
-	h.send(w, http.StatusOK, typeJSON, *body)
+	w.send(http.StatusOK, typeJSON, *body)
 	return nil
 }
 
@@ -401,7 +401,7 @@ func (h *Handler) getKeysAt(w *response, r *http.Request, q pastQuery, info read
 	}
 	*body = q.appendEnd(b, then, page)
 	setReadHeaders(w.Header(), info, node.Read{Revision: then.First, Term: h.node.Term()})
-	h.send(w, http.StatusOK, typeJSON, *body)
+	w.send(http.StatusOK, typeJSON, *body)
 	return nil
 }
 

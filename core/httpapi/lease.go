@@ -20,7 +20,7 @@ const (
 )
 
 // postLease grants a lease.
-func (h *Handler) postLease(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func postLease(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	if err := checkJSON(body); err != nil {
 		return proposal{}, err
 	}
@@ -32,7 +32,7 @@ func (h *Handler) postLease(_ *response, _ *http.Request, _ string, body []byte)
 		return proposal{}, badRequest(api.CodeInvalidTTL, "ttl is %d: a lease must last from 1 to %d seconds", req.TTL, maxLeaseTTL)
 	}
 	return proposal{command: command.GrantLease(time.Duration(req.TTL) * time.Second), reply: func(w *response, result fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: req.TTL})
+		return w.sendJSON(http.StatusOK, typeJSON, api.Lease{ID: formatLease(result.ID), TTL: req.TTL})
 	}}, nil
 }
 
@@ -48,16 +48,16 @@ func (h *Handler) keepLease(_ *response, _ *http.Request, arg string, _ []byte) 
 		if err != nil {
 			return refusedCommand(err) // it was revoked since
 		}
-		return h.sendJSON(w, http.StatusOK, typeJSON, wireLease(l))
+		return w.sendJSON(http.StatusOK, typeJSON, wireLease(l))
 	}}, nil
 }
 
-func (h *Handler) deleteLease(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
+func deleteLease(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := parseLease(arg)
 	if err != nil {
 		return proposal{}, err
 	}
-	return proposal{command: command.RevokeLease(id, 0), reply: h.sendDeleted}, nil
+	return proposal{command: command.RevokeLease(id, 0), reply: sendDeleted}, nil
 }
 
 func (h *Handler) parseGetLease(r *http.Request, arg string) (id uint64, o node.ReadOptions, err error) {
@@ -69,7 +69,7 @@ func (h *Handler) parseGetLease(r *http.Request, arg string) (id uint64, o node.
 }
 
 func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	l, keys, err := h.node.Lease(id)
 	if err != nil {
 		return refusedCommand(err)
@@ -90,11 +90,11 @@ func (h *Handler) getLease(w *response, r *http.Request, id uint64, info readInf
 			lease.Keys = append(lease.Keys, wireKeyOf(k, lease.ID, read))
 		}
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, lease)
+	return w.sendJSON(http.StatusOK, typeJSON, lease)
 }
 
 func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	u, err := w.caller.User(r.Context())
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (h *Handler) getLeases(w *response, r *http.Request, _ string, info readInf
 			body = append(appendLease(body, l), ',')
 		}
 	}
-	h.send(w, http.StatusOK, typeJSON, append(bytes.TrimSuffix(body, []byte(",")), "]}\n"...))
+	w.send(http.StatusOK, typeJSON, append(bytes.TrimSuffix(body, []byte(",")), "]}\n"...))
 	return nil
 }
 
@@ -155,16 +155,16 @@ func parseLease(s string) (id uint64, err error) {
 	return id, nil
 }
 
-func (h *Handler) postSession(_ *response, _ *http.Request, _ string, _ []byte) (proposal, error) {
+func postSession(_ *response, _ *http.Request, _ string, _ []byte) (proposal, error) {
 	return proposal{command: command.OpenSession(), reply: func(w *response, result fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, api.Session{ID: strconv.FormatUint(result.ID, 10)})
+		return w.sendJSON(http.StatusOK, typeJSON, api.Session{ID: strconv.FormatUint(result.ID, 10)})
 	}}, nil
 }
 
-func (h *Handler) deleteSession(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
+func deleteSession(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {
 	id, err := strconv.ParseUint(arg, 10, 64)
 	if err != nil || id == 0 {
 		return proposal{}, badRequest(api.CodeInvalidSession, "invalid session id %s: give one that POST /sessions returned", quote(arg))
 	}
-	return proposal{command: command.CloseSession(id), reply: h.sendWritten}, nil
+	return proposal{command: command.CloseSession(id), reply: sendWritten}, nil
 }

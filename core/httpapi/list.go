@@ -72,7 +72,7 @@ func (h *Handler) getKeys(w *response, r *http.Request, l listing, info readInfo
 		return listingFailure(l, err)
 	}
 	setReadHeaders(w.Header(), info, node.Read{Revision: page.Revision, Term: h.node.Term()})
-	h.send(w, http.StatusOK, typeJSON, *body)
+	w.send(http.StatusOK, typeJSON, *body)
 	return nil
 }
 
@@ -193,7 +193,7 @@ func (h *Handler) sendCount(w *response, info readInfo, q fsm.Query) error {
 		return historyFailure(err)
 	}
 	setReadHeaders(w.Header(), info, node.Read{Revision: revision, Term: h.node.Term()})
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.Keys{Revision: revision, Items: []api.KeyValue{}, Count: &count})
+	return w.sendJSON(http.StatusOK, typeJSON, api.Keys{Revision: revision, Items: []api.KeyValue{}, Count: &count})
 }
 
 // historyFailure gives the advice for a read to the error of a revision that this node does not have.
@@ -223,8 +223,8 @@ func parseDeleteKeys(r *http.Request, _ string) (*commandpb.Mutation, error) {
 }
 
 // deleteKeys deletes a range of keys, at one revision.
-func (h *Handler) deleteKeys(_ *response, _ *http.Request, m *commandpb.Mutation, _ []byte) (proposal, error) {
-	return proposal{command: mutationCommand(m), reply: h.sendDeleted}, nil
+func deleteKeys(_ *response, _ *http.Request, m *commandpb.Mutation, _ []byte) (proposal, error) {
+	return proposal{command: mutationCommand(m), reply: sendDeleted}, nil
 }
 
 // cursor is the position and revision at which a listing continues. Clients get it as an opaque
@@ -467,7 +467,7 @@ func (h *Handler) pageFromPeer(w *response, r *http.Request, info readInfo, l li
 	}
 	w.Header()[headerNode] = []string{id}
 	setReadHeaders(w.Header(), info, node.Read{Revision: l.Revision, Term: h.node.Term()})
-	h.send(w, http.StatusOK, typeJSON, body)
+	w.send(http.StatusOK, typeJSON, body)
 	return true
 }
 

@@ -53,7 +53,7 @@ func (h *Handler) getLog(w *response, r *http.Request, a logArgs, _ readInfo) er
 	if err := h.memory.reserve(w, r, size*4/3); err != nil {
 		return err
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.Log{
+	return w.sendJSON(http.StatusOK, typeJSON, api.Log{
 		ClusterID: h.clusterID, Previous: entries[0], Entries: entries[1:], More: c.More, Time: a.received,
 		Revision: c.Revision, Checksum: c.Checksum,
 	})

@@ -493,7 +493,7 @@ func TestCookiesOfTheLeaderAreDropped(t *testing.T) {
 	h, w := newHandler(newFake("n1"), testOptions{}), httptest.NewRecorder()
 	defer h.stop()
 	fields := mux.FieldsOf(http.Header{"Set-Cookie": {"keyval-c1=token"}})
-	h.relayResponse(&response{ResponseWriter: w}, node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
+	(&response{ResponseWriter: w, from: &h.sender}).relayResponse(node.Peer{ID: "n2"}, &mux.Result{Status: http.StatusOK, Fields: fields})
 	if got := w.Header()["Set-Cookie"]; got != nil {
 		t.Errorf("got the cookies %q, want none", got)
 	}

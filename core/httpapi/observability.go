@@ -20,8 +20,8 @@ import (
 )
 
 // getHealth returns 200 as long as the process is serving.
-func (h *Handler) getHealth(w *response, _ *http.Request, _ string) error {
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.Liveness{Live: true})
+func getHealth(w *response, _ *http.Request, _ string) error {
+	return w.sendJSON(http.StatusOK, typeJSON, api.Liveness{Live: true})
 }
 
 // getReady returns 503 until every check passes, and lists the checks either way. Unauthenticated
@@ -39,7 +39,7 @@ func (h *Handler) getReady(w *response, _ *http.Request, _ string) error {
 	if !readiness.Ready {
 		status = http.StatusServiceUnavailable
 	}
-	return h.sendJSON(w, status, typeJSON, readiness)
+	return w.sendJSON(status, typeJSON, readiness)
 }
 
 // getMetrics delegates to Options.Metrics.
@@ -47,7 +47,7 @@ func (h *Handler) getMetrics(w *response, r *http.Request, _ string) error {
 	if h.opts.Metrics == nil {
 		return &failure{status: http.StatusNotFound, code: api.CodeNotFound, detail: "this node has no metrics"}
 	}
-	h.setCommon(w.Header())
+	w.setCommon(w.Header())
 	h.opts.Metrics.ServeHTTP(w, r.WithContext(withViewer(r.Context(), w.streamCaller()))) // a scrape that times out outlives w
 	return nil
 }
@@ -108,7 +108,7 @@ func (h *Handler) getDiagnostics(w *response, r *http.Request, _ string) error {
 	if d.Certificates == nil {
 		d.Certificates = []api.Certificate{}
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, d)
+	return w.sendJSON(http.StatusOK, typeJSON, d)
 }
 
 // getOverview delegates to Options.Overview, which queries the other members. Clients without the
@@ -119,7 +119,7 @@ func (h *Handler) getOverview(w *response, r *http.Request, _ string) error {
 	}
 	overview := h.opts.Overview(withViewer(r.Context(), &w.caller), w.caller.Meets(access.NeedsMetrics) == nil)
 	overview.NodeID = h.node.ID()
-	return h.sendJSON(w, http.StatusOK, typeJSON, overview)
+	return w.sendJSON(http.StatusOK, typeJSON, overview)
 }
 
 // Trace holds the hooks that trace requests across the cluster. They must not block, and neither

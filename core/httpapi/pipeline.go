@@ -69,7 +69,7 @@ func (h *Handler) serve(w *response, r *http.Request) error {
 	r = h.beginTrace(w, r)
 	if r.Method == http.MethodOptions {
 		w.Header().Set("Allow", res.allow)
-		h.send(w, http.StatusNoContent, nil, nil)
+		w.send(http.StatusNoContent, nil, nil)
 		return nil
 	}
 	handler, policy := res.method(r.Method)
@@ -329,7 +329,7 @@ func (h *Handler) onLeader(w *response, r *http.Request, c leaderCall, here func
 	}
 	err := w.caller.Serve(ctx, changes, call)
 	if refused, is := errors.AsType[*formerLeaderError](err); is {
-		h.relayResponse(w, refused.leader, refused.result)
+		w.relayResponse(refused.leader, refused.result)
 		return nil
 	}
 	return err

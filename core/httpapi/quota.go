@@ -40,7 +40,7 @@ type usageArgs struct {
 	limit  int
 }
 
-func (h *Handler) parseGetUsage(r *http.Request, _ string) (a usageArgs, o node.ReadOptions, err error) {
+func parseGetUsage(r *http.Request, _ string) (a usageArgs, o node.ReadOptions, err error) {
 	p := parseParameters(r.URL.RawQuery)
 	a = usageArgs{p.text("prefix"), cmp.Or(int(p.number("limit", "a number from 1 to 500", 1, maxUsageParts)), defaultUsageParts)}
 	if p.err != nil {
@@ -51,7 +51,7 @@ func (h *Handler) parseGetUsage(r *http.Request, _ string) (a usageArgs, o node.
 }
 
 func (h *Handler) getUsage(w *response, r *http.Request, a usageArgs, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	report := h.node.State().Usage(fsm.UsageQuery{Prefix: a.prefix, Now: h.opts.Now()})
 	visible, err := w.caller.VisibleRanges(r.Context())
 	if err != nil {
@@ -75,7 +75,7 @@ func (h *Handler) getUsage(w *response, r *http.Request, a usageArgs, info readI
 			resp.Leases = &api.LeaseUsage{Count: report.Leases.Count, Bytes: report.Leases.Bytes}
 		}
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, resp)
+	return w.sendJSON(http.StatusOK, typeJSON, resp)
 }
 
 func wireUsage(p fsm.PrefixUsage) api.PrefixUsage {
@@ -84,12 +84,12 @@ func wireUsage(p fsm.PrefixUsage) api.PrefixUsage {
 }
 
 func (h *Handler) getQuotas(w *response, r *http.Request, _ string, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	all, err := h.visibleQuotas(w, r, "")
 	if err != nil {
 		return err
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.Quotas{Quotas: all})
+	return w.sendJSON(http.StatusOK, typeJSON, api.Quotas{Quotas: all})
 }
 
 // visibleQuotas returns the quotas that the caller may see: that of one prefix, or all if it is empty.
@@ -133,10 +133,10 @@ func (h *Handler) putQuota(_ *response, r *http.Request, prefix string, body []b
 		if len(set) > 0 {
 			q.Keys, q.Bytes = set[0].Keys, set[0].Bytes
 		}
-		return h.sendJSON(w, http.StatusOK, typeJSON, q)
+		return w.sendJSON(http.StatusOK, typeJSON, q)
 	}}, nil
 }
 
-func (h *Handler) deleteQuota(_ *response, _ *http.Request, prefix string, _ []byte) (proposal, error) {
-	return proposal{command: command.SetQuota([]byte(prefix), 0, 0), reply: h.sendWritten}, nil
+func deleteQuota(_ *response, _ *http.Request, prefix string, _ []byte) (proposal, error) {
+	return proposal{command: command.SetQuota([]byte(prefix), 0, 0), reply: sendWritten}, nil
 }

@@ -99,7 +99,7 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 		return noSuchKey(key)
 	}
 	if unchanged(r, read.ModRevision, info.asJSON) {
-		h.send(w, http.StatusNotModified, nil, nil)
+		w.send(http.StatusNotModified, nil, nil)
 		return nil
 	}
 	if !info.asJSON {
@@ -109,9 +109,9 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 			}
 		}
 		if wantsPart(r) {
-			return h.sendPart(w, r, mediaType, read.Value.Bytes())
+			return w.sendPart(r, mediaType, read.Value.Bytes())
 		}
-		h.send(w, http.StatusOK, mediaType, read.Value.Bytes())
+		w.send(http.StatusOK, mediaType, read.Value.Bytes())
 		return nil
 	}
 	if err := h.memory.reserve(w, r, read.Value.Len()/2*3); err != nil {
@@ -128,7 +128,7 @@ func (h *Handler) getKey(w *response, r *http.Request, k keyRead, info readInfo)
 		header[api.HeaderEncoding] = base64Value
 	}
 	*body = append(*body, '}', '\n')
-	h.send(w, http.StatusOK, typeJSON, *body)
+	w.send(http.StatusOK, typeJSON, *body)
 	buffer.Put(body)
 	return nil
 }
@@ -268,9 +268,9 @@ func wantsPart(r *http.Request) bool {
 }
 
 // sendPart sends the requested ranges of a value, or the whole value if If-Range does not match.
-func (h *Handler) sendPart(w *response, r *http.Request, mediaType []string, value []byte) error {
+func (w *response) sendPart(r *http.Request, mediaType []string, value []byte) error {
 	w.Header()[contentType] = mediaType
-	h.setCommon(w.Header())
+	w.setCommon(w.Header())
 	part := &partWriter{ResponseWriter: w}
 	// Conditions were already evaluated, by code that understands more ETags than net/http does.
 	req := &http.Request{Method: r.Method, Header: http.Header{headerRange: r.Header[headerRange], headerIfRange: r.Header[headerIfRange]}}
@@ -322,8 +322,8 @@ type readInfo struct {
 }
 
 // setStateHeaders sets the headers of a read of the latest state.
-func (h *Handler) setStateHeaders(w *response, info readInfo) {
-	setReadHeaders(w.Header(), info, node.Read{Revision: h.node.Revision(), Term: h.node.Term()})
+func (w *response) setStateHeaders(info readInfo) {
+	setReadHeaders(w.Header(), info, node.Read{Revision: w.from.node.Revision(), Term: w.from.node.Term()})
 }
 
 // parseRead is the parse step of a read that has only the common parameters.
@@ -446,5 +446,5 @@ func (h *Handler) getReadIndex(w *response, r *http.Request, _ string) error {
 	if err != nil {
 		return readFailure(err)
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.ReadIndex{Index: index})
+	return w.sendJSON(http.StatusOK, typeJSON, api.ReadIndex{Index: index})
 }

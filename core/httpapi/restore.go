@@ -56,7 +56,7 @@ func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, bo
 	}
 	c := command.StageBackup(p.id, p.offset, body)
 	c.GetStageBackup().Exact = p.exact
-	return proposal{command: c, reply: h.sendWritten, admit: func(ctx context.Context) error {
+	return proposal{command: c, reply: sendWritten, admit: func(ctx context.Context) error {
 		if p.offset > h.node.State().Upload().Size {
 			return nil // the state machine rejects a part that leaves a gap
 		}
@@ -114,14 +114,14 @@ func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []by
 			for _, warning := range warnings {
 				h.opts.Logger.Warn("restored a backup with a warning", "warning", warning)
 			}
-			return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: result.Revision, Warnings: warnings})
+			return w.sendJSON(http.StatusOK, typeJSON, api.RestoreResponse{Revision: result.Revision, Warnings: warnings})
 		},
 	}, nil
 }
 
 // deleteRestore discards the staged parts.
-func (h *Handler) deleteRestore(_ *response, _ *http.Request, id uint64, _ []byte) (proposal, error) {
-	return proposal{command: command.StageBackup(id, 0, nil), reply: h.sendWritten}, nil
+func deleteRestore(_ *response, _ *http.Request, id uint64, _ []byte) (proposal, error) {
+	return proposal{command: command.StageBackup(id, 0, nil), reply: sendWritten}, nil
 }
 
 // admitRestore returns an error unless the leader may propose a restore.
@@ -171,7 +171,7 @@ func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreReq
 		leases++
 	}
 	h.setWriteHeaders(w.Header(), s.Revision)
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Leases: &leases, Warnings: warnings})
+	return w.sendJSON(http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Leases: &leases, Warnings: warnings})
 }
 
 // memberMemory is a member's memory limit, or 0 if that is unknown.

@@ -60,7 +60,7 @@ func (h *Handler) postRevert(w *response, r *http.Request, keys fsm.Range, body 
 		command: command.WithMessage(command.Revert(revert), message),
 		check:   h.checkRevert,
 		reply: func(w *response, result fsm.Result) error {
-			return h.sendJSON(w, http.StatusOK, typeJSON, api.Reverted{
+			return w.sendJSON(http.StatusOK, typeJSON, api.Reverted{
 				Revision: result.Revision, To: to.First, ToLast: revert.GetLastRevision(), Written: result.Written, Deleted: result.Deleted,
 				Skipped: result.Skipped, Incomplete: result.Incomplete, DryRun: req.DryRun,
 			})
@@ -111,9 +111,9 @@ func (h *Handler) revertTarget(w *response, r *http.Request, to json.RawMessage,
 }
 
 // deleteHistory purges the earlier versions of a range.
-func (h *Handler) deleteHistory(_ *response, _ *http.Request, keys fsm.Range, _ []byte) (proposal, error) {
+func deleteHistory(_ *response, _ *http.Request, keys fsm.Range, _ []byte) (proposal, error) {
 	return proposal{command: command.Purge([]byte(keys.From), []byte(keys.To)), reply: func(w *response, result fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, api.Purged{Revision: result.Revision, Versions: result.Deleted})
+		return w.sendJSON(http.StatusOK, typeJSON, api.Purged{Revision: result.Revision, Versions: result.Deleted})
 	}}, nil
 }
 

@@ -98,7 +98,7 @@ func (h *Handler) newRoutes() routes {
 		key: &resource{
 			get:    read(h, h.parseGetKey, h.getKey),
 			put:    write(h, h.parsePutKey, h.readBody, h.putKey),
-			delete: write(h, h.parseDeleteKey, noBody, h.deleteKey),
+			delete: write(h, h.parseDeleteKey, noBody, deleteKey),
 			params: slices.Concat([]string{"rev", "raw"}, atParams, readParams), writeParams: []string{"lease", "prev", "raw"},
 			headers: append([]string{ifMatch, ifNoneMatch}, described...), data: true, routine: methods,
 		},
@@ -109,28 +109,28 @@ func (h *Handler) newRoutes() routes {
 		},
 		lease: &resource{
 			get:    read(h, h.parseGetLease, h.getLease),
-			delete: change(h, noBody, h.deleteLease),
+			delete: change(h, noBody, deleteLease),
 			params: readParams, headers: idempotent, data: true, routine: methods,
 		},
 		keepalive: &resource{post: change(h, noBody, h.keepLease), headers: idempotent, data: true, routine: methods},
-		session:   &resource{delete: change(h, noBody, h.deleteSession), headers: keyed, routine: methods},
+		session:   &resource{delete: change(h, noBody, deleteSession), headers: keyed, routine: methods},
 		admin:     h.adminRoutes(),
 		fixed: map[string]*resource{
 			"/key":  keys,
 			"/key/": keys,
 			"/keys": {
 				get:    read(h, h.parseGetKeys, h.getKeys),
-				delete: write(h, parseDeleteKeys, noBody, h.deleteKeys),
+				delete: write(h, parseDeleteKeys, noBody, deleteKeys),
 				params: listParams, writeParams: append([]string{"prev", "all"}, rangeParams...), headers: described, data: true, routine: methods,
 			},
 			pathHistory: {
 				get:    read(h, h.parsePast(pastChanges), h.getHistory),
-				delete: write(h, parseExplicitRange, noBody, h.deleteHistory),
+				delete: write(h, parseExplicitRange, noBody, deleteHistory),
 				params: historyParams, writeParams: explicitParams, headers: idempotent,
 			},
 			"/leases": {
 				get:    read(h, h.parseRead, h.getLeases),
-				post:   write(h, pathArg, h.readJSON, h.postLease),
+				post:   write(h, pathArg, h.readJSON, postLease),
 				params: readParams, headers: idempotent, data: true, routine: methods,
 			},
 			"/settings": {
@@ -139,26 +139,26 @@ func (h *Handler) newRoutes() routes {
 				params: readParams, headers: idempotent,
 			},
 			"/usage": {
-				get:    read(h, h.parseGetUsage, h.getUsage),
+				get:    read(h, parseGetUsage, h.getUsage),
 				params: append([]string{"prefix", "limit"}, readParams...),
 			},
 			"/quotas": {
 				get:    read(h, h.parseRead, h.getQuotas),
 				put:    write(h, parseQuotaPrefix, h.readJSON, h.putQuota),
-				delete: write(h, parseQuotaPrefix, noBody, h.deleteQuota),
+				delete: write(h, parseQuotaPrefix, noBody, deleteQuota),
 				params: readParams, writeParams: []string{"prefix"}, headers: idempotent,
 			},
 			pathArchives: {
-				post:        write(h, parseArchiveName, h.readJSON, h.postArchive),
-				delete:      write(h, parseArchiveName, noBody, h.deleteArchive),
+				post:        write(h, parseArchiveName, h.readJSON, postArchive),
+				delete:      write(h, parseArchiveName, noBody, deleteArchive),
 				writeParams: []string{"name"}, headers: idempotent,
 				routine: []string{http.MethodPost}, // an archiver reports every minute
 			},
 			"/txn":      {post: write(h, parseBulk, h.readJSON, h.postTxn), writeParams: []string{"bulk"}, headers: described, data: true, routine: methods},
 			"/diff":     {get: read(h, h.parsePast(pastDiff), h.getDiff), params: historyParams},
 			pathRevert:  {post: write(h, parseExplicitRange, h.readJSON, h.postRevert), writeParams: explicitParams, headers: described, data: true},
-			"/compact":  {post: write(h, pathArg, h.readJSON, h.postCompact), headers: idempotent},
-			"/sessions": {post: change(h, noBody, h.postSession), headers: keyed, routine: methods},
+			"/compact":  {post: write(h, pathArg, h.readJSON, postCompact), headers: idempotent},
+			"/sessions": {post: change(h, noBody, postSession), headers: keyed, routine: methods},
 			pathStream:  {post: h.postStream, routine: methods},
 			pathWatch:   {get: h.getWatch, params: watchParams},
 		},
@@ -180,11 +180,11 @@ func (h *Handler) clusterRoutes() map[string]*resource {
 		"/cluster":      {get: h.getCluster},
 		"/overview":     {get: h.getOverview},
 		"/timeline":     {get: h.getTimeline, params: timelineParams},
-		"/healthz":      {get: h.getHealth, anyQuery: true},
+		"/healthz":      {get: getHealth, anyQuery: true},
 		"/readyz":       {get: h.getReady, anyQuery: true},
 		"/metrics":      {get: h.getMetrics, anyQuery: true},
 		"/diagnostics":  {get: h.getDiagnostics},
-		"/openapi.json": {get: h.getOpenAPI},
+		"/openapi.json": {get: getOpenAPI},
 
 		"/join":       {post: change(h, h.readJSON, h.postJoin)},
 		"/leader":     {post: change(h, h.readJSON, h.postLeader)},
@@ -243,17 +243,17 @@ func summarize(all map[string]*resource) string {
 // matches any name.
 func (h *Handler) adminRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/users/{name}":              {get: read(h, h.parseRead, h.getUser), delete: change(h, noBody, h.deleteUser), params: readParams},
+		"/users/{name}":              {get: read(h, h.parseRead, h.getUser), delete: change(h, noBody, deleteUser), params: readParams},
 		"/users/{name}/password":     {put: change(h, h.readJSON, h.putPassword)},
 		"/users/{name}/roles/{role}": {put: change(h, noBody, h.putUserRole), delete: change(h, noBody, h.deleteUserRole)},
-		"/roles/{name}":              {get: read(h, h.parseRead, h.getRole), delete: change(h, noBody, h.deleteRole), params: readParams},
+		"/roles/{name}":              {get: read(h, h.parseRead, h.getRole), delete: change(h, noBody, deleteRole), params: readParams},
 		"/roles/{name}/grant":        {post: change(h, h.readJSON, h.postGrant)},
 		"/roles/{name}/revoke":       {post: change(h, h.readJSON, h.postRevoke)},
 		"/tokens/{id}":               {delete: change(h, noBody, h.deleteToken)},
 		"/restore/{id}": {
 			put:         write(h, parseRestorePart, h.readBody, h.putRestorePart),
 			post:        write(h, parseRestoreID, h.readJSON, h.postRestore),
-			delete:      write(h, parseRestoreID, noBody, h.deleteRestore),
+			delete:      write(h, parseRestoreID, noBody, deleteRestore),
 			writeParams: []string{"offset", "exact"},
 			routine:     []string{http.MethodPut, http.MethodDelete}, // the parts of a backup change nothing yet
 		},
@@ -507,7 +507,7 @@ func emptyKey(*response, *http.Request, string) error {
 //go:embed openapi.json
 var openAPI []byte
 
-func (h *Handler) getOpenAPI(w *response, _ *http.Request, _ string) error {
-	h.send(w, http.StatusOK, typeJSON, openAPI)
+func getOpenAPI(w *response, _ *http.Request, _ string) error {
+	w.send(http.StatusOK, typeJSON, openAPI)
 	return nil
 }

@@ -19,8 +19,8 @@ import (
 )
 
 func (h *Handler) getSettings(w *response, _ *http.Request, _ string, info readInfo) error {
-	h.setStateHeaders(w, info)
-	return h.sendJSON(w, http.StatusOK, typeJSON, h.settings())
+	w.setStateHeaders(info)
+	return w.sendJSON(http.StatusOK, typeJSON, h.settings())
 }
 
 // patchSettings changes the settings that the body names.
@@ -30,7 +30,7 @@ func (h *Handler) patchSettings(_ *response, _ *http.Request, _ string, body []b
 		return proposal{}, err
 	}
 	return proposal{command: command.Configure(changed), reply: func(w *response, _ fsm.Result) error {
-		return h.sendJSON(w, http.StatusOK, typeJSON, h.settings())
+		return w.sendJSON(http.StatusOK, typeJSON, h.settings())
 	}}, nil
 }
 
@@ -75,7 +75,7 @@ func (h *Handler) settings() (s api.Settings) {
 }
 
 // postCompact discards the history before a revision.
-func (h *Handler) postCompact(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func postCompact(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	const example = `{"revision":1000}`
 	var req api.CompactRequest
 	if err := decodeObject(body, &req, example); err != nil {
@@ -84,7 +84,7 @@ func (h *Handler) postCompact(_ *response, _ *http.Request, _ string, body []byt
 	if req.Revision == 0 {
 		return proposal{}, badRequest(api.CodeMissingField, "missing field \"revision\": send a JSON object such as %s", example)
 	}
-	return proposal{command: command.Compact(req.Revision), reply: h.sendWritten}, nil
+	return proposal{command: command.Compact(req.Revision), reply: sendWritten}, nil
 }
 
 // Encryption is what a handler needs to know of a node whose encryption can change while it
@@ -121,7 +121,7 @@ func (h *Handler) sendEncryption(w *response) error {
 			resp.CannotChange = err.Error()
 		}
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, resp)
+	return w.sendJSON(http.StatusOK, typeJSON, resp)
 }
 
 // putEncryption sets the step that the cluster moves toward.

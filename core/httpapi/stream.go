@@ -37,7 +37,7 @@ func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	if forwarded(r) {
 		header.Set(inorder.Header, "true")
 	}
-	h.setCommon(header)
+	w.setCommon(header)
 	common := header.Clone()
 	conn.Reader, conn.results = checkedstream.Accept(r, header, conn.write, func() { h.service.LogDamage(r.RemoteAddr) })
 	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request

@@ -29,7 +29,7 @@ func (h *Handler) getTimeline(w *response, r *http.Request, _ string) error {
 	}
 	t := h.opts.Timeline(withViewer(r.Context(), &w.caller), q, hidden)
 	t.NodeID, t.At = h.node.ID(), now
-	return h.sendJSON(w, http.StatusOK, typeJSON, t)
+	return w.sendJSON(http.StatusOK, typeJSON, t)
 }
 
 // parseTimeline returns a query whose period, points and limit are set.

@@ -64,7 +64,7 @@ func (h *Handler) parseGetTokens(r *http.Request, _ string) (allUsers bool, o no
 
 // getTokens lists the user's own tokens. Root can ask for those of all users.
 func (h *Handler) getTokens(w *response, r *http.Request, allUsers bool, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	rules := h.rules()
 	tokens, err := w.caller.VisibleTokens(r.Context(), rules, allUsers)
 	if err != nil {
@@ -74,7 +74,7 @@ func (h *Handler) getTokens(w *response, r *http.Request, allUsers bool, info re
 	for _, t := range tokens {
 		all.Tokens = append(all.Tokens, wireToken(rules, t))
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, all)
+	return w.sendJSON(http.StatusOK, typeJSON, all)
 }
 
 func (h *Handler) postToken(w *response, r *http.Request, _ string, body []byte) (proposal, error) {
@@ -153,7 +153,7 @@ func (h *Handler) makeToken(w *response, n newToken) proposal {
 			if n.onCreated != nil {
 				n.onCreated(w, made)
 			}
-			return h.sendJSON(w, http.StatusOK, typeJSON, made)
+			return w.sendJSON(http.StatusOK, typeJSON, made)
 		},
 		relayed: func(body []byte) {
 			var made api.Token
@@ -182,7 +182,7 @@ func (h *Handler) revokeToken(id uint64) proposal {
 			}
 			return command.RevokeTokens(id), nil
 		},
-		reply: h.sendWritten,
+		reply: sendWritten,
 	}
 }
 
@@ -203,7 +203,7 @@ func (h *Handler) getLogin(w *response, _ *http.Request, _ string) error {
 	if err != nil && !errors.Is(err, service.ErrUnauthenticated) { // a node has no user
 		return err
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, self)
+	return w.sendJSON(http.StatusOK, typeJSON, self)
 }
 
 // postLogin exchanges a name and a password for a token. Its credentials are in the body, so it
@@ -253,7 +253,7 @@ func (h *Handler) storeToken(w *response, r *http.Request, req api.Login) error 
 		return err
 	}
 	h.setLoginCookie(w, r, req.Token, req.TTL)
-	return h.sendJSON(w, http.StatusOK, typeJSON, wireToken(h.rules(), t))
+	return w.sendJSON(http.StatusOK, typeJSON, wireToken(h.rules(), t))
 }
 
 // deleteLogin revokes the login token that the request presents.
@@ -265,7 +265,7 @@ func (h *Handler) deleteLogin(w *response, r *http.Request, _ string) error {
 	switch isLogin := t.GetKind() == commandpb.Token_KIND_LOGIN; {
 	case !isLogin && w.proof.Credentials().Token != "": // storeToken set this cookie, and its token is also used elsewhere
 		clearLoginCookie(w, r)
-		return h.sendWritten(w, fsm.Result{Revision: h.node.Status().Revision})
+		return sendWritten(w, fsm.Result{Revision: h.node.Status().Revision})
 	case !isLogin:
 		return badRequest(api.CodeNoLogin, "not logged in: the request has no token from POST /login. To revoke other tokens, use DELETE /tokens/ID")
 	}
@@ -379,6 +379,6 @@ func (h *Handler) postTokenUse(w *response, r *http.Request, _ string) error {
 	if err := h.service.RecordUses(ctx, uses); err != nil {
 		return err
 	}
-	h.send(w, http.StatusNoContent, nil, nil)
+	w.send(http.StatusNoContent, nil, nil)
 	return nil
 }

@@ -31,7 +31,7 @@ func (h *Handler) postTxn(w *response, r *http.Request, bulk bool, body []byte) 
 	}
 	c := &commandpb.Command{Op: &commandpb.Command_Txn{Txn: txn}}
 	reply := func(w *response, result fsm.Result) error {
-		h.sendInPieces(w, func(spill spillFunc) []byte { return appendTxnResponse(nil, txn, result, spill) })
+		w.sendInPieces(func(spill spillFunc) []byte { return appendTxnResponse(nil, txn, result, spill) })
 		return nil
 	}
 	return proposal{command: c, reply: reply}, nil

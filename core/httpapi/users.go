@@ -21,7 +21,7 @@ func wireUser(u *access.User) api.User {
 }
 
 func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	rules := h.rules()
 	all := api.Users{Users: []api.User{}, PasswordIDs: map[string]string{}}
 	for _, u := range rules.Users() {
@@ -30,24 +30,24 @@ func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo
 			all.PasswordIDs[u.Name()] = id
 		}
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, all)
+	return w.sendJSON(http.StatusOK, typeJSON, all)
 }
 
 func (h *Handler) getUser(w *response, r *http.Request, name string, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	rules := h.rules()
 	if err := w.caller.Allow(r.Context(), service.ToReadUser(name)); err != nil {
 		return err
 	}
-	return h.sendUser(w, rules, name)
+	return sendUser(w, rules, name)
 }
 
-func (h *Handler) sendUser(w *response, rules *access.Rules, name string) error {
+func sendUser(w *response, rules *access.Rules, name string) error {
 	u, found := rules.User(name)
 	if !found {
 		return access.ErrNoUser
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, wireUser(u))
+	return w.sendJSON(http.StatusOK, typeJSON, wireUser(u))
 }
 
 func (h *Handler) postUser(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
@@ -72,7 +72,7 @@ func (h *Handler) postUser(_ *response, _ *http.Request, _ string, body []byte) 
 			}
 			return command.AddUser(u), nil
 		},
-		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), req.Name) },
+		reply: func(w *response, _ fsm.Result) error { return sendUser(w, h.rules(), req.Name) },
 	}, nil
 }
 
@@ -98,8 +98,8 @@ func hashFailure(err error) error {
 	}
 }
 
-func (h *Handler) deleteUser(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
-	return proposal{build: fixedCommand(command.DeleteUser(name)), reply: h.sendWritten}, nil
+func deleteUser(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
+	return proposal{build: fixedCommand(command.DeleteUser(name)), reply: sendWritten}, nil
 }
 
 func (h *Handler) putPassword(w *response, r *http.Request, name string, body []byte) (proposal, error) {
@@ -132,7 +132,7 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string, body []
 			}
 			return command.SetPassword(name, hash), nil
 		},
-		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), name) },
+		reply: func(w *response, _ fsm.Result) error { return sendUser(w, h.rules(), name) },
 	}, nil
 }
 
@@ -148,7 +148,7 @@ func (h *Handler) deleteUserRole(_ *response, r *http.Request, name string, _ []
 func (h *Handler) changeUser(name string, c *commandpb.Command) proposal {
 	return proposal{
 		build: fixedCommand(c),
-		reply: func(w *response, _ fsm.Result) error { return h.sendUser(w, h.rules(), name) },
+		reply: func(w *response, _ fsm.Result) error { return sendUser(w, h.rules(), name) },
 	}
 }
 
@@ -199,31 +199,31 @@ func rightOf(name string) (commandpb.Right, error) {
 }
 
 func (h *Handler) getRoles(w *response, _ *http.Request, _ string, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	rules := h.rules()
 	all := api.Roles{Roles: []api.Role{{Name: access.Root, Permissions: []api.Permission{}, Rights: []string{}}}}
 	for _, role := range rules.Roles() {
 		all.Roles = append(all.Roles, wireRole(role))
 	}
 	slices.SortFunc(all.Roles, func(a, b api.Role) int { return strings.Compare(a.Name, b.Name) })
-	return h.sendJSON(w, http.StatusOK, typeJSON, all)
+	return w.sendJSON(http.StatusOK, typeJSON, all)
 }
 
 func (h *Handler) getRole(w *response, r *http.Request, name string, info readInfo) error {
-	h.setStateHeaders(w, info)
+	w.setStateHeaders(info)
 	rules := h.rules()
 	if err := w.caller.Allow(r.Context(), service.ToReadRole(name)); err != nil {
 		return err
 	}
-	return h.sendRole(w, rules, name)
+	return sendRole(w, rules, name)
 }
 
-func (h *Handler) sendRole(w *response, rules *access.Rules, name string) error {
+func sendRole(w *response, rules *access.Rules, name string) error {
 	role, found := rules.Role(name)
 	if !found {
 		return access.ErrNoRole
 	}
-	return h.sendJSON(w, http.StatusOK, typeJSON, wireRole(role))
+	return w.sendJSON(http.StatusOK, typeJSON, wireRole(role))
 }
 
 func (h *Handler) postRole(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
@@ -252,12 +252,12 @@ func (h *Handler) postRole(_ *response, _ *http.Request, _ string, body []byte) 
 func (h *Handler) changeRole(name string, c *commandpb.Command) proposal {
 	return proposal{
 		build: fixedCommand(c),
-		reply: func(w *response, _ fsm.Result) error { return h.sendRole(w, h.rules(), name) },
+		reply: func(w *response, _ fsm.Result) error { return sendRole(w, h.rules(), name) },
 	}
 }
 
-func (h *Handler) deleteRole(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
-	return proposal{build: fixedCommand(command.DeleteRole(name)), reply: h.sendWritten}, nil
+func deleteRole(_ *response, _ *http.Request, name string, _ []byte) (proposal, error) {
+	return proposal{build: fixedCommand(command.DeleteRole(name)), reply: sendWritten}, nil
 }
 
 func (h *Handler) postGrant(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
@@ -296,8 +296,8 @@ func fixedCommand(c *commandpb.Command) func(context.Context) (*commandpb.Comman
 }
 
 func (h *Handler) getAccess(w *response, _ *http.Request, _ string, info readInfo) error {
-	h.setStateHeaders(w, info)
-	return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
+	w.setStateHeaders(info)
+	return w.sendJSON(http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
 }
 
 // patchAccess enables or disables access control.
@@ -321,7 +321,7 @@ func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byt
 			return command.Enforce(*req.Enforced), nil
 		},
 		reply: func(w *response, _ fsm.Result) error {
-			return h.sendJSON(w, http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
+			return w.sendJSON(http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
 		},
 	}, nil
 }

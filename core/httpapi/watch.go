@@ -229,7 +229,7 @@ func (h *Handler) poll(w *response, r *http.Request, watched *watch.Watch, q wat
 		return err
 	}
 	w.Header()[headerRevision] = []string{formatPosition(fsm.Position{Revision: p.response.Revision})}
-	return h.sendJSON(w, http.StatusOK, typeJSON, p.response)
+	return w.sendJSON(http.StatusOK, typeJSON, p.response)
 }
 
 func (p *poll) advance(at fsm.Position) {
@@ -300,7 +300,7 @@ func (h *Handler) streamWatch(w *response, r *http.Request, watched *watch.Watch
 	header := w.Header()
 	header[contentType] = typeEvents
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering events
-	h.setCommon(header)
+	w.setCommon(header)
 	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: w.streamCaller()}
 	if r.Method != http.MethodHead {
 		if conn := hijackConn(w, r); conn != nil {

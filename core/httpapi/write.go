@@ -30,7 +30,7 @@ func (h *Handler) postKeys(w *response, r *http.Request, _ string, body []byte) 
 	if err != nil {
 		return proposal{}, err
 	}
-	return proposal{command: command.Write(mutations...), reply: h.sendWritten}, nil
+	return proposal{command: command.Write(mutations...), reply: sendWritten}, nil
 }
 
 // keyWrite is the parsed path and query of a write to one key.
@@ -63,7 +63,7 @@ func (h *Handler) putKey(_ *response, r *http.Request, k keyWrite, value []byte)
 	m.Previous = k.previous
 	return changeKey(r, m, func(w *response, result fsm.Result) error {
 		w.Header()[etag] = []string{keyTag(result.Revision)}
-		return h.sendWritten(w, result)
+		return sendWritten(w, result)
 	})
 }
 
@@ -79,30 +79,30 @@ func (h *Handler) parseDeleteKey(r *http.Request, key string) (keyWrite, error) 
 	return k, checkKey(k.key, h.node.Limits())
 }
 
-func (h *Handler) deleteKey(_ *response, r *http.Request, k keyWrite, _ []byte) (proposal, error) {
+func deleteKey(_ *response, r *http.Request, k keyWrite, _ []byte) (proposal, error) {
 	m := command.Delete(k.key)
 	m.Previous = k.previous
-	return changeKey(r, m, h.sendDeleted)
+	return changeKey(r, m, sendDeleted)
 }
 
-func (h *Handler) sendWritten(w *response, result fsm.Result) error {
-	return h.sendWriteResponse(w, result, nil)
+func sendWritten(w *response, result fsm.Result) error {
+	return w.sendWriteResponse(result, nil)
 }
 
-func (h *Handler) sendDeleted(w *response, result fsm.Result) error {
-	return h.sendWriteResponse(w, result, &result.Deleted)
+func sendDeleted(w *response, result fsm.Result) error {
+	return w.sendWriteResponse(result, &result.Deleted)
 }
 
 // sendWriteResponse sends an api.WriteResponse.
-func (h *Handler) sendWriteResponse(w *response, result fsm.Result, deleted *uint64) error {
+func (w *response) sendWriteResponse(result fsm.Result, deleted *uint64) error {
 	if len(result.Steps) == 0 || len(result.Steps[0].Previous) == 0 {
-		return h.sendJSON(w, http.StatusOK, typeJSON, api.WriteResponse{Revision: result.Revision, Deleted: deleted})
+		return w.sendJSON(http.StatusOK, typeJSON, api.WriteResponse{Revision: result.Revision, Deleted: deleted})
 	}
 	b := strconv.AppendUint([]byte(`{"revision":`), result.Revision, 10)
 	if deleted != nil {
 		b = strconv.AppendUint(append(b, `,"deleted":`...), *deleted, 10)
 	}
-	h.sendInPieces(w, func(spill spillFunc) []byte {
+	w.sendInPieces(func(spill spillFunc) []byte {
 		return append(appendPrevious(b, result.Steps[0].Previous, spill), "}\n"...)
 	})
 	return nil
@@ -124,7 +124,7 @@ func (h *Handler) sendResult(w *response, proposed *commandpb.Command, result fs
 		w.Header()[api.HeaderRepeated] = []string{"true"}
 	}
 	if h.memory.admitAnswer(w, proposed, &result) != nil {
-		h.sendWithheld(w)
+		w.sendWithheld()
 		return nil
 	}
 	return reply(w, result)
