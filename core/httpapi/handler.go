@@ -158,7 +158,8 @@ type Handler struct {
 
 	readDeadline sharedDeadline // of linearizable reads
 
-	restores restoreCache
+	accounts accounts
+	restorer *restorer
 
 	streamFailures atomic.Uint64 // see Activity
 
@@ -183,6 +184,8 @@ func New(n Node, s *service.Service, o Options) *Handler {
 		MaxBody: h.maxBody, Memory: h.memory.Free, Congested: n.Congested,
 	})
 	h.revisions = newKeptRevisions(n)
+	h.accounts = accounts{n.Access, s}
+	h.restorer = &restorer{node: n, service: s, catchUp: h.catchUp, memoryOf: h.opts.MemoryOf, timeout: h.opts.RequestTimeout, log: h.opts.Logger}
 	h.routes = h.newRoutes()
 	return h
 }

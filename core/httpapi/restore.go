@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strconv"
 	"sync"
@@ -17,7 +18,23 @@ import (
 	"github.com/forkbikash/keyval/core/internal/footprint"
 	"github.com/forkbikash/keyval/core/internal/rule"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
+
+// restorer serves the upload of a backup, and decides on the leader whether it may be restored.
+type restorer struct {
+	node     Node
+	service  *service.Service
+	catchUp  func(w *response, r *http.Request) error
+	memoryOf func(ctx context.Context, member node.Peer) uint64 // may be nil
+	timeout  time.Duration                                      // of a request
+	log      *slog.Logger
+
+	// What the leader has found out about the current upload.
+	limits lastResult[[]memberMemory] // by the upload's id, for its parts
+	sizes  lastResult[measurement]    // by its checksum; measuring can take longer than a request may
+	quota  atomic.Pointer[quotaPlan]  // also for a retry
+}
 
 // Everything that replaces the state uploads a backup to /restore/{id}. A committed restore cannot be
 // refused, and a member that runs out of memory while applying it does so again at every start. So the
@@ -50,28 +67,28 @@ func parseRestorePart(r *http.Request, arg string) (p restorePart, err error) {
 }
 
 // putRestorePart stages a part of a backup in the log.
-func (h *Handler) putRestorePart(_ *response, _ *http.Request, p restorePart, body []byte) (proposal, error) {
+func (rs *restorer) putRestorePart(_ *response, _ *http.Request, p restorePart, body []byte) (proposal, error) {
 	if len(body) == 0 {
 		return proposal{}, badRequest(api.CodeUnreadableBody, "the part is empty: to abort a restore, use DELETE")
 	}
 	c := command.StageBackup(p.id, p.offset, body)
 	c.GetStageBackup().Exact = p.exact
 	return proposal{command: c, reply: sendWritten, admit: func(ctx context.Context) error {
-		if p.offset > h.node.State().Upload().Size {
+		if p.offset > rs.node.State().Upload().Size {
 			return nil // the state machine rejects a part that leaves a gap
 		}
 		size := p.offset + uint64(len(body)) // the backup expands to at least as much
-		if h.quotaYieldsTo(size) {
+		if rs.quotaYieldsTo(size) {
 			c.GetStageBackup().Exact = true
 		}
-		_, err := h.makeRoom(ctx, h.restores.limits.get(p.id, func() []memberMemory { return h.memberMemory(ctx) }), size, size)
+		_, err := rs.makeRoom(ctx, rs.limits.get(p.id, func() []memberMemory { return rs.memberMemory(ctx) }), size, size)
 		return err
 	}}, nil
 }
 
 // quotaYieldsTo reports whether an upload of the given size exceeds the quota, but is accepted anyway.
-func (h *Handler) quotaYieldsTo(size uint64) bool {
-	return size <= h.node.State().UploadLimit() && size > h.node.Status().QuotaBytes
+func (rs *restorer) quotaYieldsTo(size uint64) bool {
+	return size <= rs.node.State().UploadLimit() && size > rs.node.Status().QuotaBytes
 }
 
 // accessRestoreTimeout is the least timeout of a restore that replaces the access rules. That may revoke the
@@ -79,13 +96,13 @@ func (h *Handler) quotaYieldsTo(size uint64) bool {
 const accessRestoreTimeout = 10 * time.Minute
 
 // postRestore replaces the whole state with the staged backup.
-func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []byte) (proposal, error) {
+func (rs *restorer) postRestore(w *response, r *http.Request, id uint64, body []byte) (proposal, error) {
 	var req api.RestoreRequest
 	if err := decodeObject(body, &req, `{"size":1048576}`); err != nil {
 		return proposal{}, err
 	}
 	if req.DryRun {
-		return proposal{local: func() error { return h.dryRunRestore(w, r, req) }}, nil
+		return proposal{local: func() error { return rs.dryRunRestore(w, r, req) }}, nil
 	}
 	if req.ExpandedSize != 0 {
 		return proposal{}, badRequest(api.CodeInvalidParameter, "expanded_size is only for a dry run: add dry_run, or omit it")
@@ -93,7 +110,7 @@ func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []by
 	c := command.RestoreBackup(id, req.Size, req.Access)
 	c.GetRestoreBackup().Exact = req.Exact
 	var warnings []string
-	timeout := h.opts.RequestTimeout
+	timeout := rs.timeout
 	if req.Access {
 		timeout = max(timeout, accessRestoreTimeout)
 		extendWriteDeadline(w, timeout)
@@ -101,18 +118,18 @@ func (h *Handler) postRestore(w *response, r *http.Request, id uint64, body []by
 	return proposal{
 		command: c, timeout: timeout,
 		admit: func(ctx context.Context) (err error) {
-			warnings, err = h.admitRestore(ctx, c.GetRestoreBackup())
+			warnings, err = rs.admitRestore(ctx, c.GetRestoreBackup())
 			return err
 		},
 		reply: func(w *response, result fsm.Result) error {
-			if err := h.correctQuota(id); err != nil {
+			if err := rs.correctQuota(id); err != nil {
 				warnings = append(warnings, err.Error())
 			}
-			if s := h.node.Status(); s.QuotaBytes != 0 && s.StateBytes > s.QuotaBytes {
+			if s := rs.node.Status(); s.QuotaBytes != 0 && s.StateBytes > s.QuotaBytes {
 				warnings = append(warnings, "the restored data exceeds quota_bytes: it stays, but new keys are refused")
 			}
 			for _, warning := range warnings {
-				h.opts.Logger.Warn("restored a backup with a warning", "warning", warning)
+				rs.log.Warn("restored a backup with a warning", "warning", warning)
 			}
 			return w.sendJSON(http.StatusOK, typeJSON, api.RestoreResponse{Revision: result.Revision, Warnings: warnings})
 		},
@@ -125,19 +142,19 @@ func deleteRestore(_ *response, _ *http.Request, id uint64, _ []byte) (proposal,
 }
 
 // admitRestore returns an error unless the leader may propose a restore.
-func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) (warnings []string, err error) {
+func (rs *restorer) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) (warnings []string, err error) {
 	// A new leader may not have applied all parts yet.
-	if _, err := h.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
+	if _, err := rs.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable}); err != nil {
 		return nil, readFailure(err)
 	}
-	u := h.node.State().Upload()
+	u := rs.node.State().Upload()
 	if c.GetId() == u.Restored { // a retry, which changes nothing
 		return nil, nil
 	}
 	if !u.RestoredBy(c) {
 		return nil, refusedCommand(fsm.ErrStaged)
 	}
-	m := h.restores.sizes.get(u.Checksum, func() (m measurement) {
+	m := rs.sizes.get(u.Checksum, func() (m measurement) {
 		m.backup, m.err = u.Describe()
 		return m
 	})
@@ -148,29 +165,29 @@ func (h *Handler) admitRestore(ctx context.Context, c *commandpb.RestoreBackup) 
 		return nil, fmt.Errorf("%w: measuring the backup took too long, but a retry can use the result", node.ErrBusy)
 	}
 	if !c.GetExact() {
-		h.planQuota(u.ID, m.backup)
+		rs.planQuota(u.ID, m.backup)
 	}
-	return h.makeRoom(ctx, h.memberMemory(ctx), u.Size, m.backup.ExpandedBytes)
+	return rs.makeRoom(ctx, rs.memberMemory(ctx), u.Size, m.backup.ExpandedBytes)
 }
 
 // dryRunRestore checks the sizes that the client names, so that it need not upload the backup.
-func (h *Handler) dryRunRestore(w *response, r *http.Request, req api.RestoreRequest) error {
-	if err := h.catchUp(w, r); err != nil {
+func (rs *restorer) dryRunRestore(w *response, r *http.Request, req api.RestoreRequest) error {
+	if err := rs.catchUp(w, r); err != nil {
 		return err
 	}
-	s := h.node.Status()
-	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes && !h.quotaYieldsTo(req.Size) {
+	s := rs.node.Status()
+	if !req.Exact && s.QuotaBytes != 0 && req.Size > s.QuotaBytes && !rs.quotaYieldsTo(req.Size) {
 		return refusedCommand(fsm.ErrFull)
 	}
-	warnings, err := h.checkMemory(h.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), h.node.State().HeldBytes())
+	warnings, err := rs.checkMemory(rs.memberMemory(r.Context()), req.Size, max(req.Size, req.ExpandedSize), rs.node.State().HeldBytes())
 	if err != nil {
 		return err
 	}
 	leases := 0
-	for range h.node.AllLeases() {
+	for range rs.node.AllLeases() {
 		leases++
 	}
-	h.setWriteHeaders(w.Header(), s.Revision)
+	w.from.setWriteHeaders(w.Header(), s.Revision)
 	return w.sendJSON(http.StatusOK, typeJSON, api.RestoreResponse{Revision: s.Revision, Leases: &leases, Warnings: warnings})
 }
 
@@ -183,32 +200,32 @@ type memberMemory struct {
 }
 
 // memberMemory asks all members for their limits.
-func (h *Handler) memberMemory(ctx context.Context) []memberMemory {
-	members := h.node.Cluster().Members
+func (rs *restorer) memberMemory(ctx context.Context) []memberMemory {
+	members := rs.node.Cluster().Members
 	all := make([]memberMemory, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {
 		switch all[i].id, all[i].volatile = m.ID, m.LogStore == "inmem"; {
-		case m.ID == h.node.ID():
-			all[i].limit = h.node.Status().MemoryBytes
-		case h.opts.MemoryOf != nil:
-			asking.Go(func() { all[i].limit = h.opts.MemoryOf(ctx, m.Peer) })
+		case m.ID == rs.node.ID():
+			all[i].limit = rs.node.Status().MemoryBytes
+		case rs.memoryOf != nil:
+			asking.Go(func() { all[i].limit = rs.memoryOf(ctx, m.Peer) })
 		}
 	}
 	asking.Wait()
 	return all
 }
 
-// makeRoom is [Handler.checkMemory] for a restore that is under way. It discards a held history that would
+// makeRoom is [restorer.checkMemory] for a restore that is under way. It discards a held history that would
 // block it, and that the restore is about to replace anyway.
-func (h *Handler) makeRoom(ctx context.Context, members []memberMemory, size, expanded uint64) (warnings []string, err error) {
-	if warnings, err = h.checkMemory(members, size, expanded, 0); err == nil {
+func (rs *restorer) makeRoom(ctx context.Context, members []memberMemory, size, expanded uint64) (warnings []string, err error) {
+	if warnings, err = rs.checkMemory(members, size, expanded, 0); err == nil {
 		return warnings, nil
 	}
-	if warnings, err = h.checkMemory(members, size, expanded, h.node.State().HeldBytes()); err != nil {
+	if warnings, err = rs.checkMemory(members, size, expanded, rs.node.State().HeldBytes()); err != nil {
 		return warnings, err
 	}
-	err = h.node.DiscardHeld(ctx)
+	err = rs.node.DiscardHeld(ctx)
 	if errors.Is(err, node.ErrUnknownOutcome) { // the request itself was not proposed
 		err = fmt.Errorf("%w: making room for the restore was interrupted", node.ErrBusy)
 	}
@@ -217,8 +234,8 @@ func (h *Handler) makeRoom(ctx context.Context, members []memberMemory, size, ex
 
 // checkMemory returns an error if a member cannot restore a backup of the given sizes, and a warning for
 // each member whose limit is unknown. It ignores the given part of the present state.
-func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored uint64) (warnings []string, err error) {
-	state := max(h.node.State().Footprint(), ignored) - ignored
+func (rs *restorer) checkMemory(members []memberMemory, size, expanded, ignored uint64) (warnings []string, err error) {
+	state := max(rs.node.State().Footprint(), ignored) - ignored
 	for _, m := range members {
 		needed, alone, twice := footprint.ForRestore(state, size, expanded), footprint.ForRestore(0, size, expanded), ""
 		if m.volatile {
@@ -238,13 +255,6 @@ func (h *Handler) checkMemory(members []memberMemory, size, expanded, ignored ui
 		}
 	}
 	return warnings, nil
-}
-
-// restoreCache keeps what the leader has found out about the current upload.
-type restoreCache struct {
-	limits lastResult[[]memberMemory] // by the upload's id, for its parts
-	sizes  lastResult[measurement]    // by its checksum; measuring can take longer than a request may
-	quota  atomic.Pointer[quotaPlan]  // also for a retry
 }
 
 type measurement struct {

@@ -22,19 +22,19 @@ type quotaPlan struct {
 	chosen bool   // see [fsm.State.QuotaChosen]
 }
 
-// planQuota prepares [Handler.correctQuota] for a restore that is about to be proposed.
-func (h *Handler) planQuota(id uint64, backup fsm.Description) {
-	h.restores.quota.Store(&quotaPlan{id, backup, h.node.Status().QuotaBytes, h.node.State().QuotaChosen()})
+// planQuota prepares [restorer.correctQuota] for a restore that is about to be proposed.
+func (rs *restorer) planQuota(id uint64, backup fsm.Description) {
+	rs.quota.Store(&quotaPlan{id, backup, rs.node.Status().QuotaBytes, rs.node.State().QuotaChosen()})
 }
 
 // correctQuota sets the quota to [fsm.Description.QuotaAfter] once the upload id is restored. It is safe to
 // repeat. Its error tells the operator what to do.
-func (h *Handler) correctQuota(id uint64) error {
-	p := h.restores.quota.Load()
-	if p == nil || p.id != id || h.node.State().QuotaChosen() {
+func (rs *restorer) correctQuota(id uint64) error {
+	p := rs.quota.Load()
+	if p == nil || p.id != id || rs.node.State().QuotaChosen() {
 		return nil
 	}
-	now := h.node.Status()
+	now := rs.node.Status()
 	want, chosen := p.backup.QuotaAfter(p.quota, now.StateBytes), p.chosen || p.backup.SetsQuota(p.quota)
 	if now.QuotaBytes != p.backup.Settings.GetQuotaBytes() || want == now.QuotaBytes && !chosen {
 		return nil
@@ -45,9 +45,9 @@ func (h *Handler) correctQuota(id uint64) error {
 		configure = command.ConfigureDefaults
 	}
 	// The restore may have used up the request's time.
-	ctx, cancel := context.WithTimeout(context.Background(), h.opts.RequestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), rs.timeout)
 	defer cancel()
-	r, err := h.node.Propose(ctx, configure(&commandpb.Settings{QuotaBytes: &want}))
+	r, err := rs.node.Propose(ctx, configure(&commandpb.Settings{QuotaBytes: &want}))
 	if err = cmp.Or(err, r.Err); err != nil {
 		return fmt.Errorf("the cluster may have taken the backup's default quota: %w; run keyval settings quota_bytes=%d", err, want)
 	}

@@ -203,9 +203,9 @@ func (h *Handler) clusterRoutes() map[string]*resource {
 // accessRoutes returns the fixed paths of access control.
 func (h *Handler) accessRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/access": {get: read(h, h.parseRead, h.getAccess), patch: change(h, h.readJSON, h.patchAccess), params: readParams},
-		"/users":  {get: read(h, h.parseRead, h.getUsers), post: change(h, h.readJSON, h.postUser), params: readParams},
-		"/roles":  {get: read(h, h.parseRead, h.getRoles), post: change(h, h.readJSON, h.postRole), params: readParams},
+		"/access": {get: read(h, h.parseRead, h.accounts.getAccess), patch: change(h, h.readJSON, h.accounts.patchAccess), params: readParams},
+		"/users":  {get: read(h, h.parseRead, h.accounts.getUsers), post: change(h, h.readJSON, h.accounts.postUser), params: readParams},
+		"/roles":  {get: read(h, h.parseRead, h.accounts.getRoles), post: change(h, h.readJSON, h.accounts.postRole), params: readParams},
 		"/login":  {get: h.getLogin, post: h.postLogin, delete: withoutBody(h.deleteLogin)},
 		"/tokens": {
 			get:    read(h, h.parseGetTokens, h.getTokens),
@@ -243,16 +243,16 @@ func summarize(all map[string]*resource) string {
 // matches any name.
 func (h *Handler) adminRoutes() map[string]*resource {
 	return map[string]*resource{
-		"/users/{name}":              {get: read(h, h.parseRead, h.getUser), delete: change(h, noBody, deleteUser), params: readParams},
-		"/users/{name}/password":     {put: change(h, h.readJSON, h.putPassword)},
-		"/users/{name}/roles/{role}": {put: change(h, noBody, h.putUserRole), delete: change(h, noBody, h.deleteUserRole)},
-		"/roles/{name}":              {get: read(h, h.parseRead, h.getRole), delete: change(h, noBody, deleteRole), params: readParams},
-		"/roles/{name}/grant":        {post: change(h, h.readJSON, h.postGrant)},
-		"/roles/{name}/revoke":       {post: change(h, h.readJSON, h.postRevoke)},
+		"/users/{name}":              {get: read(h, h.parseRead, h.accounts.getUser), delete: change(h, noBody, deleteUser), params: readParams},
+		"/users/{name}/password":     {put: change(h, h.readJSON, h.accounts.putPassword)},
+		"/users/{name}/roles/{role}": {put: change(h, noBody, h.accounts.putUserRole), delete: change(h, noBody, h.accounts.deleteUserRole)},
+		"/roles/{name}":              {get: read(h, h.parseRead, h.accounts.getRole), delete: change(h, noBody, deleteRole), params: readParams},
+		"/roles/{name}/grant":        {post: change(h, h.readJSON, h.accounts.postGrant)},
+		"/roles/{name}/revoke":       {post: change(h, h.readJSON, h.accounts.postRevoke)},
 		"/tokens/{id}":               {delete: change(h, noBody, h.deleteToken)},
 		"/restore/{id}": {
-			put:         write(h, parseRestorePart, h.readBody, h.putRestorePart),
-			post:        write(h, parseRestoreID, h.readJSON, h.postRestore),
+			put:         write(h, parseRestorePart, h.readBody, h.restorer.putRestorePart),
+			post:        write(h, parseRestoreID, h.readJSON, h.restorer.postRestore),
 			delete:      write(h, parseRestoreID, noBody, deleteRestore),
 			writeParams: []string{"offset", "exact"},
 			routine:     []string{http.MethodPut, http.MethodDelete}, // the parts of a backup change nothing yet

@@ -174,7 +174,7 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	switch {
 	case errors.As(err, &refused):
 		if refused.Revision > 0 {
-			s.h.setWriteHeaders(rec.header, refused.Revision)
+			s.h.sender.setWriteHeaders(rec.header, refused.Revision)
 		}
 		err = refusedCommand(refused.Err)
 	case errors.As(err, &missing):

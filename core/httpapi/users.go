@@ -16,13 +16,19 @@ import (
 	"github.com/forkbikash/keyval/core/service"
 )
 
+// accounts serves users and roles, and enables authentication.
+type accounts struct {
+	rules   func() *access.Rules
+	service *service.Service
+}
+
 func wireUser(u *access.User) api.User {
 	return api.User{Name: u.Name(), Roles: append([]string{}, u.Roles()...), HasPassword: u.Password() != ""}
 }
 
-func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo) error {
+func (ac accounts) getUsers(w *response, _ *http.Request, _ string, info readInfo) error {
 	w.setStateHeaders(info)
-	rules := h.rules()
+	rules := ac.rules()
 	all := api.Users{Users: []api.User{}, PasswordIDs: map[string]string{}}
 	for _, u := range rules.Users() {
 		all.Users = append(all.Users, wireUser(u))
@@ -33,9 +39,9 @@ func (h *Handler) getUsers(w *response, _ *http.Request, _ string, info readInfo
 	return w.sendJSON(http.StatusOK, typeJSON, all)
 }
 
-func (h *Handler) getUser(w *response, r *http.Request, name string, info readInfo) error {
+func (ac accounts) getUser(w *response, r *http.Request, name string, info readInfo) error {
 	w.setStateHeaders(info)
-	rules := h.rules()
+	rules := ac.rules()
 	if err := w.caller.Allow(r.Context(), service.ToReadUser(name)); err != nil {
 		return err
 	}
@@ -50,7 +56,7 @@ func sendUser(w *response, rules *access.Rules, name string) error {
 	return w.sendJSON(http.StatusOK, typeJSON, wireUser(u))
 }
 
-func (h *Handler) postUser(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func (ac accounts) postUser(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req api.NewUser
 	if err := decodeObject(body, &req, `{"name":"anna","password":"...","roles":["app"]}`); err != nil {
 		return proposal{}, err
@@ -72,7 +78,7 @@ func (h *Handler) postUser(_ *response, _ *http.Request, _ string, body []byte) 
 			}
 			return command.AddUser(u), nil
 		},
-		reply: func(w *response, _ fsm.Result) error { return sendUser(w, h.rules(), req.Name) },
+		reply: func(w *response, _ fsm.Result) error { return sendUser(w, ac.rules(), req.Name) },
 	}, nil
 }
 
@@ -102,7 +108,7 @@ func deleteUser(_ *response, _ *http.Request, name string, _ []byte) (proposal, 
 	return proposal{build: fixedCommand(command.DeleteUser(name)), reply: sendWritten}, nil
 }
 
-func (h *Handler) putPassword(w *response, r *http.Request, name string, body []byte) (proposal, error) {
+func (ac accounts) putPassword(w *response, r *http.Request, name string, body []byte) (proposal, error) {
 	var req api.Password
 	if err := decodeObject(body, &req, `{"password":"...","current":"..."}`); err != nil {
 		return proposal{}, err
@@ -132,23 +138,23 @@ func (h *Handler) putPassword(w *response, r *http.Request, name string, body []
 			}
 			return command.SetPassword(name, hash), nil
 		},
-		reply: func(w *response, _ fsm.Result) error { return sendUser(w, h.rules(), name) },
+		reply: func(w *response, _ fsm.Result) error { return sendUser(w, ac.rules(), name) },
 	}, nil
 }
 
-func (h *Handler) putUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
-	return h.changeUser(name, command.GrantRole(name, lastSegment(r.URL))), nil
+func (ac accounts) putUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
+	return ac.changeUser(name, command.GrantRole(name, lastSegment(r.URL))), nil
 }
 
-func (h *Handler) deleteUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
-	return h.changeUser(name, command.RevokeRole(name, lastSegment(r.URL))), nil
+func (ac accounts) deleteUserRole(_ *response, r *http.Request, name string, _ []byte) (proposal, error) {
+	return ac.changeUser(name, command.RevokeRole(name, lastSegment(r.URL))), nil
 }
 
 // changeUser returns the proposal that applies c and responds with the user.
-func (h *Handler) changeUser(name string, c *commandpb.Command) proposal {
+func (ac accounts) changeUser(name string, c *commandpb.Command) proposal {
 	return proposal{
 		build: fixedCommand(c),
-		reply: func(w *response, _ fsm.Result) error { return sendUser(w, h.rules(), name) },
+		reply: func(w *response, _ fsm.Result) error { return sendUser(w, ac.rules(), name) },
 	}
 }
 
@@ -198,9 +204,9 @@ func rightOf(name string) (commandpb.Right, error) {
 	return right, nil
 }
 
-func (h *Handler) getRoles(w *response, _ *http.Request, _ string, info readInfo) error {
+func (ac accounts) getRoles(w *response, _ *http.Request, _ string, info readInfo) error {
 	w.setStateHeaders(info)
-	rules := h.rules()
+	rules := ac.rules()
 	all := api.Roles{Roles: []api.Role{{Name: access.Root, Permissions: []api.Permission{}, Rights: []string{}}}}
 	for _, role := range rules.Roles() {
 		all.Roles = append(all.Roles, wireRole(role))
@@ -209,9 +215,9 @@ func (h *Handler) getRoles(w *response, _ *http.Request, _ string, info readInfo
 	return w.sendJSON(http.StatusOK, typeJSON, all)
 }
 
-func (h *Handler) getRole(w *response, r *http.Request, name string, info readInfo) error {
+func (ac accounts) getRole(w *response, r *http.Request, name string, info readInfo) error {
 	w.setStateHeaders(info)
-	rules := h.rules()
+	rules := ac.rules()
 	if err := w.caller.Allow(r.Context(), service.ToReadRole(name)); err != nil {
 		return err
 	}
@@ -226,7 +232,7 @@ func sendRole(w *response, rules *access.Rules, name string) error {
 	return w.sendJSON(http.StatusOK, typeJSON, wireRole(role))
 }
 
-func (h *Handler) postRole(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func (ac accounts) postRole(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req api.Role
 	if err := decodeObject(body, &req, `{"name":"app","permissions":[{"access":"readwrite","prefix":"app/"}]}`); err != nil {
 		return proposal{}, err
@@ -245,14 +251,14 @@ func (h *Handler) postRole(_ *response, _ *http.Request, _ string, body []byte) 
 		}
 		role.Rights = append(role.Rights, right)
 	}
-	return h.changeRole(req.Name, command.AddRole(role)), nil
+	return ac.changeRole(req.Name, command.AddRole(role)), nil
 }
 
 // changeRole returns the proposal that applies c and responds with the role.
-func (h *Handler) changeRole(name string, c *commandpb.Command) proposal {
+func (ac accounts) changeRole(name string, c *commandpb.Command) proposal {
 	return proposal{
 		build: fixedCommand(c),
-		reply: func(w *response, _ fsm.Result) error { return sendRole(w, h.rules(), name) },
+		reply: func(w *response, _ fsm.Result) error { return sendRole(w, ac.rules(), name) },
 	}
 }
 
@@ -260,15 +266,15 @@ func deleteRole(_ *response, _ *http.Request, name string, _ []byte) (proposal, 
 	return proposal{build: fixedCommand(command.DeleteRole(name)), reply: sendWritten}, nil
 }
 
-func (h *Handler) postGrant(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
-	return h.changeGrant(name, body, command.Grant)
+func (ac accounts) postGrant(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
+	return ac.changeGrant(name, body, command.Grant)
 }
 
-func (h *Handler) postRevoke(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
-	return h.changeGrant(name, body, command.Revoke)
+func (ac accounts) postRevoke(_ *response, _ *http.Request, name string, body []byte) (proposal, error) {
+	return ac.changeGrant(name, body, command.Revoke)
 }
 
-func (h *Handler) changeGrant(name string, body []byte, commandOf func(*commandpb.RolePermission) *commandpb.Command) (proposal, error) {
+func (ac accounts) changeGrant(name string, body []byte, commandOf func(*commandpb.RolePermission) *commandpb.Command) (proposal, error) {
 	const example = `{"permission":{"access":"read","prefix":"app/"}} or {"right":"backup"}`
 	var req api.Grant
 	if err := decodeObject(body, &req, example); err != nil {
@@ -287,7 +293,7 @@ func (h *Handler) changeGrant(name string, body []byte, commandOf func(*commandp
 			return proposal{}, err
 		}
 	}
-	return h.changeRole(name, commandOf(of)), nil
+	return ac.changeRole(name, commandOf(of)), nil
 }
 
 // fixedCommand is the build function for a command that is known in advance.
@@ -295,13 +301,13 @@ func fixedCommand(c *commandpb.Command) func(context.Context) (*commandpb.Comman
 	return func(context.Context) (*commandpb.Command, error) { return c, nil }
 }
 
-func (h *Handler) getAccess(w *response, _ *http.Request, _ string, info readInfo) error {
+func (ac accounts) getAccess(w *response, _ *http.Request, _ string, info readInfo) error {
 	w.setStateHeaders(info)
-	return w.sendJSON(http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
+	return w.sendJSON(http.StatusOK, typeJSON, api.Access{Enforced: ac.rules().Enforced()})
 }
 
 // patchAccess enables or disables access control.
-func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
+func (ac accounts) patchAccess(_ *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	var req struct{ Enforced *bool }
 	if err := decodeObject(body, &req, `{"enforced":true}`); err != nil {
 		return proposal{}, err
@@ -312,7 +318,7 @@ func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byt
 	return proposal{
 		build: func(context.Context) (*commandpb.Command, error) {
 			if *req.Enforced {
-				done, err := h.service.MayEnforce(false)
+				done, err := ac.service.MayEnforce(false)
 				if err != nil {
 					return nil, err
 				}
@@ -321,7 +327,7 @@ func (h *Handler) patchAccess(_ *response, _ *http.Request, _ string, body []byt
 			return command.Enforce(*req.Enforced), nil
 		},
 		reply: func(w *response, _ fsm.Result) error {
-			return w.sendJSON(http.StatusOK, typeJSON, api.Access{Enforced: h.rules().Enforced()})
+			return w.sendJSON(http.StatusOK, typeJSON, api.Access{Enforced: ac.rules().Enforced()})
 		},
 	}, nil
 }

@@ -112,7 +112,7 @@ func (w *response) sendWriteResponse(result fsm.Result, deleted *uint64) error {
 // that command, if this node has proposed it.
 func (h *Handler) sendResult(w *response, proposed *commandpb.Command, result fsm.Result, reply replyFunc) error {
 	if result.Revision > 0 || result.Err == nil { // otherwise it was refused before it was proposed
-		h.setWriteHeaders(w.Header(), result.Revision)
+		w.from.setWriteHeaders(w.Header(), result.Revision)
 	}
 	if result.Answered > 0 {
 		w.Header()[api.HeaderAnswered] = []string{strconv.FormatUint(result.Answered, 10)}
@@ -130,9 +130,9 @@ func (h *Handler) sendResult(w *response, proposed *commandpb.Command, result fs
 	return reply(w, result)
 }
 
-func (h *Handler) setWriteHeaders(header http.Header, revision uint64) {
+func (s *sender) setWriteHeaders(header http.Header, revision uint64) {
 	header[headerRevision] = []string{strconv.FormatUint(revision, 10)}
-	header[headerTerm] = []string{strconv.FormatUint(h.node.Term(), 10)}
+	header[headerTerm] = []string{strconv.FormatUint(s.node.Term(), 10)}
 }
 
 // A bodyDecoder reads tokens from a body without copying it.
