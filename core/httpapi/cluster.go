@@ -186,15 +186,18 @@ func (h *Handler) cluster(r *http.Request) api.Cluster {
 // oldAnnouncement is longer than an installer takes to start a member that it has announced.
 const oldAnnouncement = 10 * time.Minute
 
+// joinTimeout bounds a join, which may wait for a snapshot to be sent.
+const joinTimeout = time.Minute
+
 // postJoin admits a node.
 func (h *Handler) postJoin(w *response, _ *http.Request, _ string, body []byte) (proposal, error) {
 	request, err := decodeJoin(body)
 	if err != nil {
 		return proposal{}, err
 	}
-	extendWriteDeadline(w, h.opts.JoinTimeout)
+	extendWriteDeadline(w, joinTimeout)
 	return proposal{
-		timeout: h.opts.JoinTimeout,
+		timeout: joinTimeout,
 		run: func(ctx context.Context) error {
 			done, err := h.service.MayJoin()
 			if err != nil {

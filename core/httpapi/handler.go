@@ -28,7 +28,6 @@ type Options struct {
 	Consistency node.Consistency
 
 	RequestTimeout time.Duration // of a read, write or removal, here or forwarded; default 10 s
-	JoinTimeout    time.Duration // of a join, which may wait for a snapshot to be sent; default 60 s
 
 	// MaxConns bounds the connections of a server, watches included, so that there are file
 	// descriptors left for the rest of the process. 0 is no limit.
@@ -103,7 +102,6 @@ type Options struct {
 func (o Options) withDefaults() Options {
 	setDefault(&o.MaxBody, 4<<20)
 	setDefault(&o.RequestTimeout, 10*time.Second)
-	setDefault(&o.JoinTimeout, time.Minute)
 	if o.Checks == nil {
 		o.Checks = func() []node.Check { return nil }
 	}
