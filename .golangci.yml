@@ -57,6 +57,9 @@ linters:
           msg: it uses the wall clock, which can jump
         - pattern: ^time\.(Unix|UnixMilli|UnixMicro|Date|Parse|ParseInLocation)$
           msg: it uses the wall clock, which can jump
+        # Node.State hands out the live state. A change that bypasses the log makes replicas diverge.
+        - pattern: ^fsm\.State\.Apply
+          msg: only the log may change a node's state
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -78,6 +81,11 @@ linters:
     rules:
       - linters: [forbidigo]
         path-except: ^(core|client)/
+        text: wall clock
+      # These apply the log, or entries to states of their own.
+      - linters: [forbidigo]
+        path: ^(core/(fsm|node|internal/feedtest)|apps/keyval/internal/(backup/archive|cli/backups))/
+        text: only the log
       - linters: [forbidigo]
         path: _test\.go$
       # These stand for other people's programs.
