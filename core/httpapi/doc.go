@@ -6,9 +6,11 @@
 // may have been applied or may yet be. Every other error means that it was not and will not be.
 //
 // A request enters at [Handler.ServeHTTP] in pipeline.go, which shows the order of its steps.
-// routes.go names each route's own steps, and they are in the file named after its resource.
+// routes.go names each route's own steps, and they are in the file named after its resource. A step returns
+// any error: errors.go finds its code in the service's table, and advice.go says what to do.
 //
-// It parses and answers. Package core/service decides who may do what, how often, and on which node.
+// It parses and answers. Package core/service decides who may do what, how often, and on which node;
+// [New] is given the one that all APIs share.
 // Below that, core/leaderlink reaches the leader, core/watch schedules watches, and core/httpapi/internal/opstream
 // batches the operations of POST /stream.
 //

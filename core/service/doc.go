@@ -8,7 +8,8 @@
 //  5. Propose, or wait for the read barrier (propose.go).
 //  6. Audit the outcome (admit.go).
 //
-// When a step fails, [ProblemOf] gives the error its code (errors.go).
+// When a step fails, [ProblemOf] gives the error its code (errors.go). Bodies in flight count toward
+// one [Budget].
 //
 // A call is authorized again after it has waited, because the rules may have changed. A long-lived
 // call ends when its client loses access (stream.go, revoke.go).

@@ -165,6 +165,8 @@ func (e *rangesError) Unwrap() error { return e.err }
 
 // Summary shortens an error of [Archive.Verify] to the 512 bytes that a cluster stores. It ends with the newest
 // times that can still be restored, which the web page shows in place of the archiver's range.
+//
+// The cluster stores it without a code, so the web page and [status.checkVerification] depend on its words.
 func Summary(err error) string {
 	const maxBytes, maxRanges = 512, 3
 	e, ok := errors.AsType[*rangesError](err)

@@ -12,7 +12,8 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 )
 
-// prefixFull begins the message of a write that the limit of a prefix has refused.
+// prefixFull begins the message of a write that the limit of a prefix has refused. It must not change: the
+// leader replies to a follower with the status alone.
 const prefixFull = "quota exceeded: "
 
 // noteLostWrite reports a call that ended with err to Config.OnLostWrite, if it is a write that the
