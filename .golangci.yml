@@ -89,7 +89,7 @@ linters:
       - linters: [forbidigo]
         path: _test\.go$
       # These stand for other people's programs.
-      - path: ^(examples/embedded/main|apps/keyval/embedded/(example|process)_test)\.go$
+      - path: ^(examples/embedded/main|apps/keyval/(embedded|keyvalmetrics)/(example|process)_test)\.go$
         text: import 'log'|Close` is not checked
       # Users have X25519 keys, and Debian 12's age-keygen creates no others.
       - linters: [staticcheck]

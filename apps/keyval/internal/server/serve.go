@@ -489,7 +489,7 @@ func (s *server) preflight(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		defer l.Close() //nolint:errcheck // it has accepted nothing
+		defer l.Close()
 	}
 	if name := s.cfg.LogStore.Name; runtime.GOOS == "windows" && name == "wal" && s.plugs.IsBuiltin(name) {
 		// Get the store's refusal before the marker names it, which would fail a start with bolt too.
