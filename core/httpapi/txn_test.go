@@ -1,13 +1,16 @@
 package httpapi
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 	"github.com/forkbikash/keyval/core/node"
@@ -236,4 +239,20 @@ func TestReadOnlyTxn(t *testing.T) {
 	if len(n.proposals) != written {
 		t.Errorf("%d commands came into the log", len(n.proposals)-written)
 	}
+}
+
+// A node that catches up may install a snapshot, which replaces its state.
+func TestReadOnlyTxnSeesStateAfterBarrier(t *testing.T) {
+	n, installed := newStateNode(), fsm.New()
+	installed.Apply(1, 7, []*pbCommand{command.Write(command.Put([]byte("a"), []byte("1")))})
+	n.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.state = installed
+		return 0, nil
+	}
+	run(t, newHandler(n, testOptions{}), []step{{
+		"POST", "/txn", "", `{"success":[{"op":"get_range","prefix":"a","count_only":true}]}`,
+		200, `{"revision":1,"succeeded":true,"results":[{"op":"get_range","range":{"count":1,"items":[]}}]}`, "",
+	}})
 }

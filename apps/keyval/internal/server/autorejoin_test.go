@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -31,6 +32,29 @@ func TestProvesDamage(t *testing.T) {
 	} {
 		if got := provesDamage(c.err); got != c.want {
 			t.Errorf("%s: got %t, want %t", c.name, got, c.want)
+		}
+	}
+}
+
+type advisedError struct{ error }
+
+func (e advisedError) Unwrap() error { return e.error }
+func (advisedError) Remedy() string  { return "repair it" }
+
+func TestRejoinIsAdvisedUnlessThereIsARemedy(t *testing.T) {
+	c := Config{Dir: "data"}
+	for _, tt := range []struct {
+		err     error
+		advises bool
+	}{
+		{guard.ErrDamaged, true}, // as a log store returns it
+		{fmt.Errorf("/srv/keyval rejoin: %w", fsm.ErrSnapshot), true},
+		{fmt.Errorf("open: %w", advisedError{guard.ErrDamaged}), false},
+		{node.ErrDamaged, false},
+		{datadir.ErrDamagedMarker, false},
+	} {
+		if got := c.adviseRejoin(tt.err); strings.Contains(got.Error(), "keyval rejoin data") != tt.advises {
+			t.Errorf("got %q, want advice: %t", got, tt.advises)
 		}
 	}
 }
