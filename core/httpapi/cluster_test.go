@@ -180,7 +180,7 @@ func TestRefusals(t *testing.T) {
 			method, path, body string
 		}{{"POST", "/join", `{"id":"a","addr":"b"}`}, {"DELETE", "/cluster/a", ""}, {"PATCH", "/cluster/a", `{"drained":true}`}} {
 			got := call(h, w.method, w.path, w.body)
-			if p := wantProblem(t, got.Code, got.Header(), got.Body.String(), status, string(code)); p.Detail != "because" {
+			if p := wantProblem(t, got.Code, got.Header(), got.Body.String(), status, code); p.Detail != "because" {
 				t.Errorf("detail: got %q", p.Detail)
 			}
 		}

@@ -197,7 +197,7 @@ func (f *failure) describe(err error) {
 			if e.Time.IsZero() {
 				f.detail = "this node has not heard from a leader yet, so it cannot tell where the history begins"
 			} else {
-				f.begin = &api.Moment{Revision: e.Revision, Time: e.Time.UTC()}
+				f.begin = &api.Moment{Revision: e.Revision, Time: e.Time.UTC()} //nolint:forbidigo // it is only shown
 			}
 		case *fsm.RestoredError:
 			if e.Foreign {

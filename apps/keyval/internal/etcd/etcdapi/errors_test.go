@@ -165,12 +165,11 @@ func errorCases() []errorCase {
 		{"fsm.ChangedError", fromCommand, &fsm.ChangedError{KeyList: keys}},
 		{"fsm.IncompleteError", fromCommand | fromRequest, &fsm.IncompleteError{KeyList: keys}},
 	}
-	for _, r := range []*node.Refusal{
-		{Code: "invalid_join"}, {Code: "id_clash"}, {Code: "address_clash"}, {Code: "other_cluster"}, {Code: "unreachable"}, {Code: "removed"},
-		{Code: "too_old"}, {Code: "not_a_member"}, {Code: "would_lose_quorum"}, {Code: "last_voter"}, {Code: "drained"}, {Code: "behind"},
+	for _, code := range []string{
+		"invalid_join", "id_clash", "address_clash", "other_cluster", "unreachable", "removed",
+		"too_old", "not_a_member", "would_lose_quorum", "last_voter", "drained", "behind",
 	} {
-		r.Detail = "why"
-		all = append(all, errorCase{fmt.Sprint("node.Refusal ", r.Code), fromRequest | fromEtcd, r})
+		all = append(all, errorCase{"node.Refusal " + code, fromRequest | fromEtcd, &node.Refusal{Code: code, Detail: "why"}})
 	}
 	for _, code := range []int{400, 401, 413, 503, 504} {
 		all = append(all, errorCase{fmt.Sprint("service.AnswerError ", code), fromEtcd, &service.AnswerError{Status: code}})
