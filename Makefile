@@ -74,8 +74,8 @@ lint: lint-go lint-proto lint-js lint-shell ## run the linters, go vet, and chec
 fmt: tools-lint ## format the Go source
 	bin/tools/lint/golangci-lint fmt
 
-generate: tools-buf tools-generate ### generate Go from the .proto files
-	PATH="$$CLONE/bin/tools/generate:$$PATH" bin/tools/buf/buf generate
+generate: tools-js tools-generate ### generate Go from the .proto files: needs npm
+	PATH="$$CLONE/bin/tools/generate:$$PATH" $(BUF) generate
 
 reference: ## generate docs/reference from the program, openapi.json and the kits
 	$(GO) test ./apps/keyval/robustness/external/rules -count=1 -update

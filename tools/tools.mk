@@ -12,17 +12,19 @@ lint-go: tools-lint
 		(cd "$$module" && GOWORK=off $(GOLANGCI) run ./...) || exit; \
 	done
 
-lint-proto: tools-buf tools-generate
-	bin/tools/buf/buf lint
-	PATH="$$CLONE/bin/tools/generate:$$PATH" sh tools/scripts/generated.sh bin/tools/buf/buf
-
 lint-shell:
 	git ls-files -z '*.sh' .ci/run | xargs -0 shellcheck
 
-# Node.js and npm are needed only for this and for the tests of the pages.
+# Node.js and npm are needed only for these tools and for the tests of the pages. buf comes from its
+# makers' package, since it takes minutes to compile.
 JS_TOOLS = tools/js/node_modules
+BUF      = $(JS_TOOLS)/.bin/buf
 
 tools-js: $(JS_TOOLS)/.package-lock.json
+
+lint-proto: tools-js tools-generate
+	$(BUF) lint
+	PATH="$$CLONE/bin/tools/generate:$$PATH" sh tools/scripts/generated.sh $(BUF)
 
 lint-js: tools-js ## check the types of the pages' JavaScript, and lint it
 	$(JS_TOOLS)/.bin/tsc -p tools/js
