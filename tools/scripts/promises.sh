@@ -42,6 +42,14 @@ compare_packages() {
 	fi
 }
 
+# oasdiff reports a restriction when an integer gets the format int64, or an enum of strings its type.
+compare_calls() {
+	implied='s/, "format": "int64"//g; s/"type": "string", "(enum|const)"/"\1"/g'
+	sed -E "$implied" "$old/core/httpapi/openapi.json" >"$work/then.json"
+	sed -E "$implied" core/httpapi/openapi.json >"$work/openapi.json"
+	"$tools/oasdiff" breaking --fail-on WARN "$work/then.json" "$work/openapi.json" || broken=1
+}
+
 # Prints each flag and subcommand at any depth below a command, as a command line.
 command_lines() ( # PROGRAM [COMMAND...]
 	program=$1
@@ -108,7 +116,7 @@ test_examples() {
 git clone --quiet --shared --no-checkout . "$old"
 git -C "$old" checkout --quiet --detach "$commit"
 compare_packages
-"$tools/oasdiff" breaking --fail-on WARN "$old/core/httpapi/openapi.json" core/httpapi/openapi.json || broken=1
+compare_calls
 compare_commands
 test_examples
 exit $broken

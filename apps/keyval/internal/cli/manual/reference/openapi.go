@@ -270,5 +270,8 @@ func (s *schema) kind() string {
 	for _, one := range slices.Concat(s.OneOf, s.AllOf) {
 		choices = append(choices, one.kind())
 	}
-	return cmp.Or(strings.Join(choices, " or "), s.Format, strings.Join(strings.Fields(strings.Trim(fmt.Sprint(s.Type), "[]")), " or "))
+	if s.Type == "string" && s.Format != "" {
+		return s.Format
+	}
+	return cmp.Or(strings.Join(choices, " or "), strings.Join(strings.Fields(strings.Trim(fmt.Sprint(s.Type), "[]")), " or "))
 }
