@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // filesWith returns the node's files that contain text, including in the compressed blocks of a
@@ -91,10 +93,9 @@ func purgeLeavesNoFile(t *testing.T, store, other string) {
 	})
 	kill9(killed)
 	c.startAll(killed, down)
-	s, err := c.leader().status()
-	if err != nil {
-		t.Fatal(err)
-	}
+	// A node that has just restarted may lead before it has applied the purge. A linearizable read waits for that.
+	await(t, "a read after the purge", func() error { return leader.getJSON("/keys?limit=1", new(api.Keys)) })
+	s := leader.mustStatus()
 	for _, n := range c.nodes {
 		n.awaitPurged(s.AppliedIndex)
 		if found := n.filesWith(secret); len(found) > 0 {

@@ -83,7 +83,7 @@ func TestReadsAtCutOffNode(t *testing.T) {
 	for name, flags := range map[string][]string{"default": nil, "stale": {"-consistency=stale"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startCluster(t, "", 2, fast...)
+			c := startCluster(t, "", 2) // n must win no election, because a leader needs no open Raft port
 			n, cut := c.joinBehindLink(flags...)
 			c.nodes[0].put("color", "old")
 			c.awaitKey("color", "old", n)
