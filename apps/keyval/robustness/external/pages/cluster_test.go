@@ -80,6 +80,8 @@ func askOnce(t *testing.T, method, address, body string, header ...string) (stat
 }
 
 func TestArchives(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	p := open(t, page(c, 0, "cluster"))

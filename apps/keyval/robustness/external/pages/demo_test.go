@@ -48,6 +48,7 @@ func (p *tab) setSpeed(scale int) {
 }
 
 func TestDemo(t *testing.T) {
+	t.Parallel()
 	p := open(t, startDemo(t))
 	p.until("the nodes are there", "document.querySelector('.node')")
 	p.setSpeed(1)

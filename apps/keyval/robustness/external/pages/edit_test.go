@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/input"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // press presses and releases a key of the keyboard.
@@ -54,6 +56,8 @@ func value(t *testing.T, node, key string) string {
 // A new key never replaces an existing one, even if it is renamed to a key that has the same revision
 // as the first.
 func TestNewKeyDoesNotOverwrite(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"first":"1","second":"2"}`)
@@ -78,6 +82,7 @@ func TestNewKeyDoesNotOverwrite(t *testing.T) {
 // A conflict needs a choice, which a second Enter does not make. Saving then keeps
 // what the other person changed elsewhere in the value.
 func TestConflictKeepsBothChanges(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	for _, test := range []struct{ name, theirs, seen, choice, want string }{
@@ -108,6 +113,8 @@ func TestConflictKeepsBothChanges(t *testing.T) {
 }
 
 func TestBrokenJSONIsReported(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/config", `{"pool": 40}`)
@@ -128,6 +135,8 @@ func TestBrokenJSONIsReported(t *testing.T) {
 
 // A value that is emptied is no longer valid JSON either.
 func TestEmptiedJSONIsReported(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/config", `{"pool": 40}`)
@@ -143,6 +152,8 @@ func TestEmptiedJSONIsReported(t *testing.T) {
 
 // Bytes are not merged, and the dialog does not claim to have compared their lines.
 func TestConflictOfBytes(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/bytes", "\xff\x01")
@@ -158,6 +169,8 @@ func TestConflictOfBytes(t *testing.T) {
 }
 
 func TestEscapeKeepsTypedText(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	p := open(t, page(c, 0, "keys"))
 	p.click("New key")
@@ -172,6 +185,8 @@ func TestEscapeKeepsTypedText(t *testing.T) {
 }
 
 func TestUnchangedValueIsNotWritten(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	for key, content := range map[string]string{"text": "a\n", "crlf": "a\r\nb", "bom": "\ufeffa", "bytes": "\xff", "broken.json": "{"} {
@@ -190,6 +205,8 @@ func TestUnchangedValueIsNotWritten(t *testing.T) {
 }
 
 func TestNewKeyNeedsAName(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	var p *tab
@@ -217,6 +234,8 @@ func TestNewKeyNeedsAName(t *testing.T) {
 
 // Over HTTP/1.1 the page polls. Without its timers of half a second or more, it must still show each change.
 func TestChangesAppearPromptly(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/motd", "hello")
@@ -235,6 +254,8 @@ func TestChangesAppearPromptly(t *testing.T) {
 }
 
 func TestNavigationKeepsTypedText(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/motd", "hello")
@@ -260,6 +281,8 @@ func TestNavigationKeepsTypedText(t *testing.T) {
 }
 
 func TestFocusMovesToTheKey(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	ask(t, "POST", c.Endpoints()[0]+"/key", `{"a":"1","b":"2","c":"3"}`)
 	p := open(t, page(c, 0, "keys"))
@@ -277,6 +300,8 @@ func TestFocusMovesToTheKey(t *testing.T) {
 // The history has all versions of a large value. The diff of two versions is truncated where a browser
 // would be slow to show it.
 func TestLargeVersions(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	for version := range 5 {

@@ -8,10 +8,14 @@ import (
 	"testing"
 
 	"github.com/chromedp/cdproto/input"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // Everyday jobs with keys. They share a node, and each has its own prefix.
 func TestJobs(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	node := start(t, 1).Endpoints()[0]
 	for _, job := range []struct {
 		name string

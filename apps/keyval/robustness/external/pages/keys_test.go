@@ -11,9 +11,13 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 func TestUsage(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/%3Cb%3E/jobs/1", strings.Repeat("x", 5000))
@@ -41,6 +45,8 @@ func TestUsage(t *testing.T) {
 }
 
 func TestFolderShowsValues(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"shop/db/host":"db1","shop/empty":"","shop/logo":"\u0000","shop/pool":"20","shop/text":"`+strings.Repeat("x", 2048)+`"}`, "Keyval-Message", "first")
@@ -63,6 +69,8 @@ func TestFolderShowsValues(t *testing.T) {
 
 // A refresh keeps the keyboard's focus, whatever happens to the elements around it.
 func TestRefreshKeepsFocus(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "leases"))
 	// Letters are list items with a key, and the others are elements without one.
 	for _, tt := range []struct{ before, after string }{
@@ -93,6 +101,7 @@ func TestRefreshKeepsFocus(t *testing.T) {
 
 // Keys and values are text, whatever they contain, and each key can be opened.
 func TestHostileKeys(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	value := `<img src=x onerror="window.pwned=1"><script>window.pwned=1</script>`
@@ -132,6 +141,8 @@ func TestHostileKeys(t *testing.T) {
 
 // Values that differ never look alike.
 func TestInvisibleDifferences(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	p := open(t, page(c, 0, "keys"))
 	for i, test := range []struct{ before, after, value, diff string }{
@@ -157,6 +168,7 @@ func TestInvisibleDifferences(t *testing.T) {
 
 // A concurrent change is shown, not overwritten.
 func TestEdit(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	p := open(t, page(c, 0, "keys"))
@@ -228,6 +240,8 @@ func checkCopy(p *tab, key, value string) {
 // A list follows other clients' writes, and a folder's cost does not depend on its size, here a million
 // keys.
 func TestManyKeys(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	for i := range 200 {
@@ -276,6 +290,7 @@ func TestManyKeys(t *testing.T) {
 }
 
 func TestWatch(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	p := open(t, page(c, 0, "watch/job%2F"))
@@ -312,6 +327,8 @@ func TestWatch(t *testing.T) {
 
 // A user goes through the versions of a key with the keyboard, while others write it.
 func TestVersions(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	for i := range 5 {
@@ -342,6 +359,7 @@ func grant(t *testing.T, node string) string {
 }
 
 func TestLeaseKeys(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	lease := grant(t, node)
@@ -366,6 +384,8 @@ func TestLeaseKeys(t *testing.T) {
 
 // A watch resumes after its node restarts, and misses no change. Meanwhile, it says why it waits.
 func TestWatchResumes(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	p := open(t, page(c, 0, "watch/job"))

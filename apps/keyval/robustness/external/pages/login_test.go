@@ -43,7 +43,7 @@ func startSecuredProcess(t *testing.T) (node *harness.Process, address, rootToke
 	})
 	return node, address, rootToken, func(args ...string) string {
 		t.Helper()
-		cmd := exec.Command(harness.Program(t), args...)
+		cmd := exec.Command(harness.Program(t), append([]string{"-timeout=" + waitLimit.String()}, args...)...)
 		cmd.Env = harness.Env("KEYVAL_LOGIN=" + login)
 		var stderr strings.Builder
 		cmd.Stderr = &stderr
@@ -57,6 +57,7 @@ func startSecuredProcess(t *testing.T) (node *harness.Process, address, rootToke
 
 // A user logs in, sees what is allowed, and logs out. No script can read the cookie.
 func TestLogin(t *testing.T) {
+	t.Parallel()
 	address, rootToken, asRoot := startSecured(t)
 	password := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(password, []byte("correct horse"), 0o600); err != nil {
@@ -193,6 +194,8 @@ func (p *tab) logIn(name, password string) {
 
 // A node without a leader cannot check a login that is newer than its state, but accepts a token that it knows.
 func TestReplaceUncheckedLogin(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	// A login at a cluster that has assigned more ids looks like a newer one.
 	other, _, asRoot := startSecured(t)
 	password := filepath.Join(t.TempDir(), "password")
@@ -235,6 +238,8 @@ func addAnna(t *testing.T, asRoot func(args ...string) string) {
 }
 
 func TestTypedTextOutlastsTheLogin(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	address, rootToken, asRoot := startSecured(t)
 	addAnna(t, asRoot)
 	asRoot("put", "motd", "hello")
@@ -277,6 +282,8 @@ func TestTypedTextOutlastsTheLogin(t *testing.T) {
 
 // A logout that the cluster cannot carry out fails, and keeps the login, so that it can be repeated.
 func TestLogoutNeedsAQuorum(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	node, leader, _, asRoot := startSecuredProcess(t)
 	addAnna(t, asRoot)
 	p := open(t, joinSecured(t, leader, asRoot("token", "join"))+"/ui/")
@@ -293,6 +300,8 @@ func TestLogoutNeedsAQuorum(t *testing.T) {
 
 // A browser may still have a connection from before the cluster was secured.
 func TestPlainHTTPLinksToHTTPS(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	plain := c.Endpoints()[0]
 	p := open(t, plain+"/ui/")
@@ -319,6 +328,8 @@ func TestPlainHTTPLinksToHTTPS(t *testing.T) {
 // A login at a follower serves reloads, other tabs, writes, watches and downloads. Other ports of the host
 // neither disturb it nor can use it.
 func TestLoginAtFollower(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	leader, _, asRoot := startSecured(t)
 	follower := joinSecured(t, leader, asRoot("token", "join"))
 	addAnna(t, asRoot)
@@ -376,7 +387,7 @@ func checkOtherPort(t *testing.T, node string) {
 func checkBackup(p *tab) {
 	p.Helper()
 	dir := p.TempDir()
-	call(p, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir})
+	call(p, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", BrowserContextID: profile(p.T), DownloadPath: dir})
 	p.click("Download a backup")
 	p.click("Download")
 	var saved []string

@@ -9,8 +9,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/target"
 	"github.com/chromedp/chromedp"
 
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
@@ -18,13 +22,13 @@ import (
 
 var (
 	axe     string          // axe-core, which checks accessibility
-	browser context.Context // in which tests open tabs
+	browser context.Context // in which tests create their profiles
 	missing error           // what the machine lacks; nil for nothing
 )
 
 func TestMain(m *testing.M) {
 	var closed func()
-	code := harness.Main(m, func() (err error) {
+	code := harness.Main(m, harness.ManyAtOnce, func() (err error) {
 		var program string
 		if program, missing = findBrowser(); missing != nil {
 			return nil
@@ -44,9 +48,36 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
+// needBrowser creates the [profile] of a top-level test, unless it has one.
 func needBrowser(t *testing.T) {
 	t.Helper()
 	harness.Need(t, "Chromium and npm", missing)
+	if _, ok := profiles.Load(t.Name()); ok {
+		return
+	}
+	b := chromedp.FromContext(browser).Browser
+	created, err := cdp.Call(browser, b, target.CreateBrowserContext, target.CreateBrowserContextParams{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	profiles.Store(t.Name(), created.BrowserContextID)
+	t.Cleanup(func() {
+		profiles.Delete(t.Name())
+		if _, err := cdp.Call(browser, b, target.DisposeBrowserContext, target.DisposeBrowserContextParams{BrowserContextID: created.BrowserContextID}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// profiles maps the name of each top-level test to its browser context.
+var profiles sync.Map
+
+// profile returns the browser context in which a test and its subtests open tabs. The tabs share cookies,
+// storage and connections, like those of one user. Other tests must not: a cookie applies to all ports.
+func profile(t *testing.T) cdp.BrowserContextID {
+	test, _, _ := strings.Cut(t.Name(), "/")
+	id, _ := profiles.Load(test)
+	return id.(cdp.BrowserContextID)
 }
 
 func startBrowser(program string) (_ context.Context, closed func(), err error) {
@@ -62,8 +93,9 @@ func startBrowser(program string) (_ context.Context, closed func(), err error) 
 	return first, end, nil
 }
 
+// findBrowser prefers the headless shell, which draws no toolbars for each window.
 func findBrowser() (program string, err error) {
-	for _, name := range []string{"chromium", "chromium-browser", "google-chrome"} {
+	for _, name := range []string{"chromium-headless-shell", "chromium", "chromium-browser", "google-chrome"} {
 		if program, err = exec.LookPath(name); err == nil {
 			return program, nil
 		}

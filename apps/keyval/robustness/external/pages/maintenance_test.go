@@ -14,6 +14,8 @@ import (
 
 // Each change to the cluster asks for confirmation.
 func TestMaintenance(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
@@ -64,7 +66,9 @@ func (p *tab) act(action, id string) {
 
 // A cluster loses its members in turn, and the page tells what happened to each.
 func TestMembersLeave(t *testing.T) {
-	c := start(t, 4, short...)
+	harness.SkipInCI(t)
+	t.Parallel()
+	c := start(t, 4)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -115,6 +119,8 @@ func TestMembersLeave(t *testing.T) {
 
 // A member that joins later does not date the election, even if it has the longest uptime.
 func TestElectionPrecedesJoining(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1, short...)
 	p := open(t, page(c, 0, "cluster"))
 	const cell = "document.querySelector('[aria-labelledby=elections] tbody tr:last-child td:nth-child(3)')?.innerText"

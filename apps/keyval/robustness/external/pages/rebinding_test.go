@@ -28,6 +28,7 @@ const statuses = `(async (calls) => {
 // The browser resolves all names below .test to 127.0.0.1. A page is loaded from another server, and then a node
 // takes over its address, which is what DNS rebinding amounts to.
 func TestDNSRebinding(t *testing.T) {
+	t.Parallel()
 	needBrowser(t)
 	node, metrics := harness.Addr(t), harness.Addr(t)
 	as := func(name, addr string) string { return "http://" + strings.Replace(addr, "127.0.0.1", name, 1) }

@@ -33,7 +33,7 @@ type tab struct {
 // logged to its console.
 func open(t *testing.T, address string) *tab {
 	t.Helper()
-	ctx, closed := chromedp.NewContext(browser)
+	ctx, closed := chromedp.NewContext(browser, chromedp.WithExistingBrowserContext(profile(t)))
 	p := &tab{T: t, ctx: ctx}
 	var listening sync.WaitGroup
 	messages := chromedp.Console(ctx)

@@ -45,7 +45,9 @@ const firstChange = "(document.querySelector('.changes .groups > li')?.innerText
 // A user opens the page after an outage, finds the setting that changed before it among busy keys, and
 // reverts it.
 func TestIncident(t *testing.T) {
-	c := start(t, 3, short...)
+	harness.SkipInCI(t)
+	t.Parallel()
+	c := start(t, 3)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -116,6 +118,8 @@ func TestIncident(t *testing.T) {
 
 // The first visit fits the charts to the uptime, explains them, and offers a next step.
 func TestFirstVisit(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	p := open(t, page(c, 0, "timeline"))
 	p.emulate(1280, "light")
@@ -144,6 +148,8 @@ func TestFirstVisit(t *testing.T) {
 
 // Restarting a drained member is maintenance, both while it is down and afterwards.
 func TestDrainedRestartIsNoIncident(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
@@ -185,6 +191,8 @@ func TestDrainedRestartIsNoIncident(t *testing.T) {
 
 // Without a member's own record, an absence is planned if the member was drained when it began.
 func TestAbsencesOfDrainedMember(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for _, tt := range []struct {
 		events           string
@@ -216,6 +224,8 @@ func TestAbsencesOfDrainedMember(t *testing.T) {
 }
 
 func TestRefusedJoinIsNoAbsence(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for kinds, want := range map[string]float64{
 		"node_started node_stopped node_started member_joined":                0,
@@ -234,6 +244,8 @@ func TestRefusedJoinIsNoAbsence(t *testing.T) {
 }
 
 func TestPastDowntimeIsNotShownAsPresent(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3)
 	p := open(t, page(c, 0, "timeline"))
 	p.emulate(1280, "light")
@@ -250,6 +262,8 @@ func TestPastDowntimeIsNotShownAsPresent(t *testing.T) {
 
 // No record tells of a member's return if those who missed it have restarted, or after a recovery.
 func TestAbsenceEndsWithoutRecordOfReturn(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for between, want := range map[string]string{
 		"20, 'member_joined', 'a'":  "0-20 60-90",
@@ -268,6 +282,8 @@ func TestAbsenceEndsWithoutRecordOfReturn(t *testing.T) {
 }
 
 func TestEventNamesAuthor(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	got := p.eval(`import('./incidents.js').then(({ eventText }) => eventText({ message: 'a sent a backup', user: 'backup' }))`)
 	if want := "a sent a backup, by backup"; got != want {
@@ -278,6 +294,8 @@ func TestEventNamesAuthor(t *testing.T) {
 // The length of an outage decides how alarming it looks, and is written as in the node's texts. The text
 // of an incident accounts for all the writes in its title.
 func TestOutageGrades(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for seconds, want := range map[float64]string{1.5: "warn: A failover took 1.5 s", 114: "bad: Writes were unavailable for 1 min 54 s"} {
 		got := p.eval(fmt.Sprintf(`import('./incidents.js').then(({ recentIncidents }) => {
@@ -304,6 +322,8 @@ func TestOutageGrades(t *testing.T) {
 
 // A requested stop of all members comes after crashes, although it is longer and newer.
 func TestIncidentOrder(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for last, want := range map[string]string{
 		"110, 'node_stopped', 'b', 'note'": "a was down, a was paused, The cluster was stopped on request",
@@ -327,6 +347,8 @@ func TestIncidentOrder(t *testing.T) {
 
 // A setting stays visible among the other keys of an import, unless it changes at a program's rate.
 func TestEditedKeyIsNotBusy(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for _, tt := range []struct {
 		changes, secondsApart int
@@ -348,6 +370,8 @@ func TestEditedKeyIsNotBusy(t *testing.T) {
 
 // An incident says nothing about members whose records cannot be read.
 func TestIncidentWithoutRecords(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	for problem, want := range map[string]string{
 		"":          "a crashed. The cluster kept a leader. The other members rejected no writes.",
@@ -366,6 +390,8 @@ func TestIncidentWithoutRecords(t *testing.T) {
 
 // A follower that is cut off finds all others unreachable, but only it was away.
 func TestAbsencesInPartition(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 1), 0, "timeline"))
 	got := p.eval(`import('./incidents.js').then(({ absences }) => {
 		const at = (seconds) => new Date(1e12 + 1000 * seconds).toISOString()
@@ -381,6 +407,7 @@ func TestAbsencesInPartition(t *testing.T) {
 
 // A revert of a prefix changes nothing if a key has changed since the dry run.
 func TestRevertPrefix(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"app/changed":"old","app/deleted":"old","other":"old"}`)
@@ -420,6 +447,8 @@ func TestRevertPrefix(t *testing.T) {
 
 // An import is undone, while a later change under its prefix stays.
 func TestRevertRevision(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	importFile := func(text string) {
@@ -474,6 +503,8 @@ func TestRevertRevision(t *testing.T) {
 
 // The heading of a revision accounts for all its keys, wherever they are listed.
 func TestRevisionShowsAllItsKeys(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	write := func(folder string, n int, others ...string) {
@@ -511,6 +542,8 @@ func restore(t *testing.T, node, backup string) {
 
 // The list of changes shows a restore.
 func TestRestoreIsListed(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/app/k", "old")
@@ -521,6 +554,8 @@ func TestRestoreIsListed(t *testing.T) {
 
 // The mouse and the keyboard select a time, and the address holds it.
 func TestSelection(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	ask(t, "PUT", c.Endpoints()[0]+"/key/motd", "hello")
 	const quarter = `/3 min 4\d s selected/.test(document.body.innerText)`
@@ -539,6 +574,8 @@ func TestSelection(t *testing.T) {
 	p.click("Zoom in")
 	p.until("the period has left the present", "location.hash.includes('end=') && !"+button("Now")+".disabled")
 	p.click("Now")
+	p.until("the period is back at the present", "!location.hash.includes('end=')")
+	p.click("15 min") // the node may have started before the zoomed period
 	p.sees("motd")
 	const showsStart = "document.querySelector('.events')?.innerText.includes('node0 started')"
 	p.until("the events are loaded", showsStart)

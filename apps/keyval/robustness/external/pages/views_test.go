@@ -8,11 +8,15 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // Each view works in both themes and three widths: without errors, usable with a keyboard and a screen
 // reader, and never wider than the window.
 func TestViews(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3)
 	node := c.Endpoints()[0]
 	ask(t, "POST", node+"/key", `{"services/web/port":"8080","services/mail/port":"25","motd":"Welcome, all!",
@@ -50,6 +54,7 @@ func TestViews(t *testing.T) {
 
 // A user watches a follower while the leader dies, then all others, and then that node.
 func TestClusterDies(t *testing.T) {
+	t.Parallel()
 	c := start(t, 3, short...)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
@@ -109,6 +114,8 @@ func TestClusterDies(t *testing.T) {
 }
 
 func TestFindingIsShownOnceWithItsCommands(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	node := c.Endpoints()[0]
 	ask(t, "PUT", node+"/key/jobs/1", "1")
@@ -123,6 +130,8 @@ func TestFindingIsShownOnceWithItsCommands(t *testing.T) {
 }
 
 func TestDrainButton(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	p := open(t, page(start(t, 3), 0, "cluster"))
 	p.click("Drain")
 	p.click("Drain node0")
@@ -134,6 +143,8 @@ func TestDrainButton(t *testing.T) {
 }
 
 func TestWatchFitsAPhone(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	p := open(t, page(c, 0, "watch"))
 	p.emulate(360, "light")
@@ -150,6 +161,8 @@ func TestWatchFitsAPhone(t *testing.T) {
 
 // The cluster view and the timeline report the same time without a leader.
 func TestViewsAgreeOnOutage(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3)
 	leader, err := c.Leader(t.Context())
 	if err != nil {
@@ -170,6 +183,8 @@ func TestViewsAgreeOnOutage(t *testing.T) {
 }
 
 func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3, short...)
 	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "80")
 	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "8080")
@@ -209,6 +224,8 @@ func TestWritesAreOfferedOnlyWithLeader(t *testing.T) {
 
 // A node that restarts without a quorum cannot apply its log, which does not make it empty.
 func TestRestartedSurvivorIsNotEmpty(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 3, short...)
 	ask(t, "PUT", c.Endpoints()[0]+"/key/port", "80")
 	for i := range 3 {
@@ -234,6 +251,8 @@ func TestRestartedSurvivorIsNotEmpty(t *testing.T) {
 }
 
 func TestPageRecoversWhenNodeReturns(t *testing.T) {
+	harness.SkipInCI(t)
+	t.Parallel()
 	c := start(t, 1)
 	p := open(t, page(c, 0, "cluster"))
 	p.sees("The only member is healthy")

@@ -12,6 +12,7 @@ import (
 
 // A browser watches over a WebSocket for a page of the node, and not for a page of another site.
 func TestWebSocketOfOtherSitesIsRefused(t *testing.T) {
+	t.Parallel()
 	c := start(t, 1)
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "<!doctype html><title>Another site</title>")
