@@ -51,7 +51,12 @@ func TestRulesInAllModes(t *testing.T) {
 		{name: "pebble", open: pebblestore.Open, guards: []guard.Mode{guard.Strict}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Run("unguarded", func(t *testing.T) { runDurable(t, tc.open) })
+			t.Run("unguarded", func(t *testing.T) {
+				if testing.Short() { // CI still has each engine below the guard
+					t.Skip("left to make test-all")
+				}
+				runDurable(t, tc.open)
+			})
 			if os.Getenv(matrixEnv) == "full" {
 				tc.guards = []guard.Mode{guard.On, guard.Strict, guard.Off}
 			}

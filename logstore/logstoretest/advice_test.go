@@ -9,6 +9,7 @@ import (
 
 // A store that only ignores some advice passes every rule that Raft relies on.
 func TestAdviceDoesNotFailOtherRules(t *testing.T) {
+	skipInCI(t)
 	all := wrongStores(t)
 	for _, advice := range Rules() {
 		if advice.RequiredByRaft() || advice.Large {

@@ -11,6 +11,7 @@ import (
 // For every rule, some store passes all earlier rules and fails that one. In a bubble,
 // waiting takes no time and lets all other goroutines catch up.
 func TestEachRuleIsFirstToCatchItsWrongStore(t *testing.T) {
+	skipInCI(t)
 	all := wrongStores(t)
 	for _, r := range Rules() {
 		spoiled := all[r.Name]
@@ -43,8 +44,18 @@ func TestEachRuleIsFirstToCatchItsWrongStore(t *testing.T) {
 }
 
 func TestCorrectStoresPassKit(t *testing.T) {
+	skipInCI(t)
 	for name, honest := range correctStores {
 		t.Run(name, func(t *testing.T) { RunWith(t, honest(newShelf()), Options{Strict: true}) })
 	}
 	t.Run("volatile", func(t *testing.T) { RunVolatile(t, forgets(nil)) })
+}
+
+// skipInCI skips a slow check of the kit itself under -short, as harness.SkipInCI does. The quick tests
+// also show that each rule catches a wrong store.
+func skipInCI(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left to make test-all")
+	}
 }

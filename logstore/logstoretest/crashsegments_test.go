@@ -23,12 +23,14 @@ import (
 
 // TestCrashWithSegments is the control for a store with several files.
 func TestCrashWithSegments(t *testing.T) {
+	skipInCI(t)
 	t.Setenv(CrashCutsEnv, cmp.Or(os.Getenv(CrashCutsEnv), "20"))
 	Crash(t, serially(openSegmentsOf(1<<20, honest)), FailStop, SafeRestart)
 }
 
 // Each of these stores fails only where it changes files.
 func TestCrashCatchesInFileChanges(t *testing.T) {
+	skipInCI(t)
 	for _, mistake := range []crashMistake{
 		leavesOldUnsynced, leavesNewUnnamed, refusesEmptyFile, removesTailUpwards, removesHeadFirst,
 		removesLoosely, ignoresOldError, trustsNewName, misordersOwnFiles,
@@ -45,6 +47,7 @@ func TestCrashCatchesInFileChanges(t *testing.T) {
 // These stores lose or revive entries without any crash. The rule finds that in small files,
 // and the crash kit in files that are too large for the rule.
 func TestManyFilesCatches(t *testing.T) {
+	skipInCI(t)
 	for _, tc := range []struct {
 		mistake     crashMistake
 		size        int

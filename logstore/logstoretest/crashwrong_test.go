@@ -58,6 +58,7 @@ func findings(t *testing.T, open logstore.Opener, w workload) map[string]string 
 }
 
 func TestCrashCatches(t *testing.T) {
+	skipInCI(t)
 	pieces := batches(256 << 10)
 	for _, tc := range []struct {
 		mistake    crashMistake

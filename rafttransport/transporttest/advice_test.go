@@ -14,6 +14,7 @@ import (
 
 // A transport that only ignores some advice passes every rule that Raft relies on.
 func TestAdviceDoesNotFailOtherRules(t *testing.T) {
+	skipInCI(t)
 	all := wrongTransports(t)
 	for _, advice := range Rules() {
 		if advice.RequiredByRaft() || all[advice.Name] == nil || advice.Name == reopenRule {
@@ -34,5 +35,14 @@ func TestAdviceDoesNotFailOtherRules(t *testing.T) {
 				time.Sleep(2 * forever)
 			})
 		})
+	}
+}
+
+// skipInCI skips a slow check of the kit itself under -short, as harness.SkipInCI does. The quick tests
+// also show that each rule catches a wrong transport.
+func skipInCI(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left to make test-all")
 	}
 }

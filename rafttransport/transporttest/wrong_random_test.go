@@ -136,6 +136,7 @@ func answersLate[Request any](between int64) wrong {
 
 // Each of wrongAtRandom passes all earlier rules.
 func TestEachGeneratedRuleCatchesItsWrongTransport(t *testing.T) {
+	skipInCI(t)
 	for _, r := range randomRules() {
 		synctest.Test(t, func(t *testing.T) {
 			if got, err := firstBroken(Rules(), wrongAtRandom[r.Name](new(memtransport.Network))); got != r.Name {
@@ -148,6 +149,7 @@ func TestEachGeneratedRuleCatchesItsWrongTransport(t *testing.T) {
 
 // The generated rules find faults that need a size, a count or an order of events.
 func TestGeneratedRules(t *testing.T) {
+	skipInCI(t)
 	keeps := func(most func(*raft.AppendEntriesRequest) int) wrong {
 		return loses(func(r *raft.AppendEntriesRequest) { r.Entries = r.Entries[:min(len(r.Entries), most(r))] })
 	}
@@ -497,6 +499,7 @@ var wrongBasics = map[string]wrong{
 }
 
 func TestGeneratedRulesFindPlainMistakes(t *testing.T) {
+	skipInCI(t)
 	advice := []string{"timeout-now-answer", "unused-fields", "pipeline-order"}
 	for name, wrong := range wrongBasics {
 		t.Run(name, func(t *testing.T) {

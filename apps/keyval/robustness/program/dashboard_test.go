@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // dashboard is the part of Grafana's format that holds queries.
@@ -77,6 +79,7 @@ func (s *scrapes) busyNode(t *testing.T, n scraped, cluster string, i int) {
 // Each panel shows the same data with every kind of service discovery: the same number of series and
 // the same values as for an identical cluster with static targets.
 func TestDashboardWithEachDiscovery(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	d := readDashboard(t)
 	for name, targets := range discoveries {

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
 
 // discoveries are common kinds of service discovery in Prometheus. Each lists a node's targets by their
@@ -103,6 +105,7 @@ var incidents = map[string]struct {
 
 // The same alerts fire with every kind of service discovery, even if the job has other targets too.
 func TestAlertsWithEachDiscovery(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	rules, err := filepath.Abs(rulesFile)
 	if err != nil {
@@ -131,6 +134,7 @@ func TestAlertsWithEachDiscovery(t *testing.T) {
 // An alert fires without a break for as long as its cause lasts, although Prometheus forgets other
 // targets after a day.
 func TestAlertsLastAsLongAsTheirCause(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	rules, err := filepath.Abs(rulesFile)
 	if err != nil {

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 	"github.com/forkbikash/keyval/rafttransport/slowlink"
 )
 
@@ -29,6 +30,7 @@ import (
 // dashboard has data. The test causes each fault for a moment, and promtool evaluates the rules as if
 // it had lasted. The state has no file to fragment or to commit slowly, so two alerts are left out.
 func TestEtcdMixin(t *testing.T) {
+	harness.SkipInCI(t)
 	t.Parallel()
 	m := startMixin(t)
 	c, first, last := m.cluster, m.cluster.nodes[0], m.cluster.nodes[2]

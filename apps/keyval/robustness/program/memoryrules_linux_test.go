@@ -36,6 +36,7 @@ const streamingMemory, memoryPerChange = 96 << 20, 150
 // privileges, so each process gets the limit that it would derive from one, and fails the test if its
 // resident memory ever exceeds the container's.
 func TestMemoryRules(t *testing.T) {
+	harness.SkipInCI(t)
 	if harness.Race {
 		t.Skip("the race detector multiplies the memory of each copy of a value")
 	}
