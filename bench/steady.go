@@ -133,7 +133,7 @@ func (o *steadyOptions) loads() (all []workload) {
 		values = []int{128}
 	}
 	add := func(nodes, value, rate, writes int) {
-		w := workload{setup: setup{nodes: nodes, value: value, network: local}, rate: rate}
+		w := workload{nodes: nodes, value: value, network: local, rate: rate}
 		w.duration = max(o.duration, w.due(writes))
 		all = append(all, w)
 	}

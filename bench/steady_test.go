@@ -150,7 +150,7 @@ func TestConclusion(t *testing.T) {
 		for _, p99 := range p99s {
 			rs = append(rs, steadyResult{
 				workload: workload{setup{store, "tcp", 3, 0, 128, local}, 1000, time.Second}, verdict: v,
-				steadyFigures: steadyFigures{p99: p99 * ms, perSecond: perSecond},
+				p99: p99 * ms, perSecond: perSecond,
 			})
 		}
 		return rs
@@ -184,8 +184,8 @@ func TestRecommendation(t *testing.T) {
 		for i := range time.Duration(minRounds) {
 			vary := func(d time.Duration) time.Duration { return d * ms * (98 + i) / 100 }
 			rs = append(rs, steadyResult{
-				workload:      workload{setup{store, "tcp", nodes, 0, 128, local}, 1000, time.Second},
-				steadyFigures: steadyFigures{p50: vary(p50), p99: vary(stall), stall: vary(stall), perSecond: 1000},
+				workload: workload{setup{store, "tcp", nodes, 0, 128, local}, 1000, time.Second},
+				p50:      vary(p50), p99: vary(stall), stall: vary(stall), perSecond: 1000,
 			})
 		}
 		return rs

@@ -90,10 +90,10 @@ func (e replacedError) Unwrap() error { return e.error }
 
 // otherCluster returns the error that a node gives to a request for another cluster.
 func otherCluster(e *endpoint, is, want string) error {
-	return &Error{Problem: api.Problem{
+	return &Error{
 		Status: http.StatusMisdirectedRequest, Code: api.CodeOtherCluster,
 		Detail: fmt.Sprintf("%s belongs to cluster %s now, and not to %s as before", e.url, is, want),
-	}}
+	}
 }
 
 // clusterIn returns the cluster ID of a response, or "" for an older node.

@@ -82,7 +82,7 @@ func (v *changeReverter) read(ctx context.Context, r Range) error {
 
 // problem returns an error like that of a node, for a call that the client refuses on its behalf.
 func problem(status int, code, format string, args ...any) *Error {
-	return &Error{Problem: api.Problem{Status: status, Title: http.StatusText(status), Code: code, Detail: fmt.Sprintf(format, args...)}}
+	return &Error{Status: status, Title: http.StatusText(status), Code: code, Detail: fmt.Sprintf(format, args...)}
 }
 
 func (v *changeReverter) errUnknownKeys() error {

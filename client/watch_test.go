@@ -17,7 +17,7 @@ import (
 )
 
 func event(id, key string) string {
-	return fake.EventText(api.Event{Type: api.EventPut, ID: id, KeyValue: api.KeyValue{Key: key, Value: []byte("\xff"), ModRevision: 3}})
+	return fake.EventText(api.Event{Type: api.EventPut, ID: id, Key: key, Value: []byte("\xff"), ModRevision: 3})
 }
 
 // However a stream ends, the next one resumes after the last complete event.

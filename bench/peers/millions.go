@@ -52,7 +52,7 @@ func (p plan) measureMillions(ctx context.Context, program string, keys int) err
 		if err != nil {
 			return err
 		}
-		l := &large{dir: dir, Work: load.Work{Keys: keys, Prefix: "/registry/large/"}}
+		l := &large{dir: dir, Keys: keys, Prefix: "/registry/large/"}
 		if err = l.open(ctx, program); err == nil {
 			err = l.measure(ctx)
 		}

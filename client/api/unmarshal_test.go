@@ -130,7 +130,7 @@ func TestUnmarshalPages(t *testing.T) {
 		`{"changes":[{"key":"/w==","encoding":"base64","revision":0,"before":` + item + `}],"begin":{"revision":1}}`: &History{
 			Changes: []Change{{Key: "\xff", Before: &kv}}, Begin: Moment{Revision: 1},
 		},
-		`{"type":"put","key":"a","value":"b","added later":1}`: &Event{Type: EventPut, KeyValue: KeyValue{Key: "a", Value: []byte("b")}},
+		`{"type":"put","key":"a","value":"b","added later":1}`: &Event{Type: EventPut, Key: "a", Value: []byte("b")},
 	} {
 		b, got := []byte(text), reflect.New(reflect.TypeOf(want).Elem()).Interface()
 		err := Unmarshal(b, got)

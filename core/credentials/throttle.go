@@ -190,7 +190,7 @@ func (l *limiter) bucket(key uint64) *bucket {
 		if len(l.buckets) >= maxBuckets {
 			l.evict()
 		}
-		b = &bucket{queue: queue{capacity: int(maxWait / l.every), free: l.burst}, limiter: l}
+		b = &bucket{capacity: int(maxWait / l.every), free: l.burst, limiter: l}
 		l.buckets[key] = b
 	}
 	return b

@@ -53,7 +53,7 @@ func (a *Ancestry) addTimes(j *snapshotpb.Journal) {
 		c.eras = append(c.eras, era{e.GetRevision(), e.GetStartMs(), e.GetPreviousMs(), e.GetOffsetMs()})
 	}
 	for _, r := range j.GetRestores() {
-		gap := restoreGap{backup: markOf(r.GetBackup()), stamp: stamp{revision: r.GetStamp().GetRevision(), time: r.GetStamp().GetTimeMs()}}
+		gap := restoreGap{backup: markOf(r.GetBackup()), revision: r.GetStamp().GetRevision(), time: r.GetStamp().GetTimeMs()}
 		if r.GetAccess() != nil {
 			gap.access = new(markOf(r.GetAccess()))
 		}

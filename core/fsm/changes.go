@@ -272,5 +272,5 @@ func (r *changeReader) orphan(edits []*edit, upTo uint64) *edit {
 	if mod <= r.After || mod > upTo || slices.ContainsFunc(edits, func(e *edit) bool { return e.revision == mod }) {
 		return nil
 	}
-	return &edit{stamp: stamp{revision: mod}, after: r.current}
+	return &edit{revision: mod, after: r.current}
 }

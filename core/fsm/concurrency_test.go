@@ -113,7 +113,7 @@ func checkGapless(s *State, at Position) (Position, error) {
 func checkPage(s *State) error {
 	revision := uint64(0)
 	for range 2 {
-		page, err := s.List(Query{Range: Range{From: "left"}, Revision: revision})
+		page, err := s.List(Query{From: "left", Revision: revision})
 		if errors.As(err, new(*CompactedError)) {
 			return nil
 		}
@@ -135,7 +135,7 @@ func checkKept(s *State) error {
 	}
 	defer s.Release(revision)
 	for range 100 {
-		page, err := s.List(Query{Range: Range{From: "left"}, Revision: revision})
+		page, err := s.List(Query{From: "left", Revision: revision})
 		if err != nil || revision > 0 && (len(page.Items) != 2 || page.Items[0].Value.String() != fmt.Sprint(revision) || page.Items[1].Value.String() != fmt.Sprint(revision)) {
 			return fmt.Errorf("revision %d, which is kept, has %+v, %w", revision, page.Items, err)
 		}

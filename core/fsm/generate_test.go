@@ -3,7 +3,6 @@ package fsm
 import (
 	"time"
 
-	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
 	"github.com/forkbikash/keyval/core/command"
@@ -126,7 +125,7 @@ var memberIDs = rapid.SampledFrom([]string{"", "node0", "node1", "node2"})
 // settingChanges are small, so that the limits are reached.
 var settingChanges = rapid.Custom(func(t *rapid.T) *pb.Settings {
 	draw := func(name string, least, most uint64) *uint64 {
-		return proto.Uint64(rapid.Uint64Range(least, most).Draw(t, name))
+		return new(rapid.Uint64Range(least, most).Draw(t, name))
 	}
 	switch rapid.IntRange(0, 5).Draw(t, "setting") {
 	case 0:

@@ -32,8 +32,8 @@ type model struct {
 func newModel() *model {
 	return &model{
 		keys: map[string]KeyValue{}, minVersion: 1, members: map[string]*pb.Member{}, settings: initialSettings(newest),
-		modelPast:   modelPast{past: map[uint64]map[string]KeyValue{0: {}}},
-		modelOthers: modelOthers{leases: map[uint64]Lease{}, sessions: map[uint64]modelSession{}},
+		past:   map[uint64]map[string]KeyValue{0: {}},
+		leases: map[uint64]Lease{}, sessions: map[uint64]modelSession{},
 	}
 }
 

@@ -461,7 +461,7 @@ func (m *pastModel) checkChange() {
 	if !ok || m.IntN(4) > 0 {
 		return
 	}
-	plan, got := revertPlan{Revert: revert, comparison: comparison{state: m.busy, lock: interrupter{m}}}, keyState{}
+	plan, got := revertPlan{Revert: revert, state: m.busy, lock: interrupter{m}}, keyState{}
 	err := plan.run(func(p pair) { got[p.key] = *cmp.Or(p.then.rec.optional(), new(KeyValue)) })
 	if !errors.As(err, new(*CompactedError)) { // the revision that it examined has left the history meanwhile
 		m.checkUndo(revert, m.states[plan.now], got, err)
@@ -573,7 +573,7 @@ func (m *pastModel) revertTo(at question) *pb.Revert {
 
 // version8GetsWrong reports whether that version would change other keys than the dry run, or is unable to tell.
 func (m *pastModel) version8GetsWrong(r *pb.Revert, dry Result) bool {
-	old := revertPlan{Revert: r, comparison: comparison{state: m.busy, lock: m.busy.mu.RLocker(), version8: true}}
+	old := revertPlan{Revert: r, state: m.busy, lock: m.busy.mu.RLocker(), version8: true}
 	err := old.run(func(pair) {})
 	return r.GetLastRevision() != 0 || errors.As(err, new(*CompactedError)) || err == nil && (dry.Err != nil || dry.Deleted != old.result.Deleted)
 }
@@ -623,7 +623,7 @@ func (m *pastModel) announce() {
 		return
 	}
 	a := &announced{m.revertTo(at), map[string]bool{}}
-	plan := revertPlan{Revert: a.revert, comparison: comparison{state: m.busy, lock: m.busy.mu.RLocker()}}
+	plan := revertPlan{Revert: a.revert, state: m.busy, lock: m.busy.mu.RLocker()}
 	if plan.run(func(p pair) { a.keys[p.key] = true }) == nil && plan.result.Revision > 0 {
 		a.revert.ExpectedRevision, m.announced = plan.result.Revision, a
 	}

@@ -239,7 +239,7 @@ func (s *State) Keep(revision uint64) (uint64, error) {
 		}
 	}
 	if !found {
-		k.all = slices.Insert(k.all, at, &keptRevision{pin: pin{history: history{floor: s.history.after(revision)}}, revision: revision})
+		k.all = slices.Insert(k.all, at, &keptRevision{history: history{floor: s.history.after(revision)}, revision: revision})
 	}
 	r := k.all[at]
 	k.pages++

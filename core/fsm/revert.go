@@ -19,7 +19,7 @@ const MaxRevertKeys = 1_000_000
 // and journals, so they find the same.
 func (s *State) revert(r *pb.Revert, result *Result) error {
 	var w writes
-	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: locked{}, version8: !s.since(version9)}}
+	plan := revertPlan{Revert: r, state: s, lock: locked{}, version8: !s.since(version9)}
 	err := plan.run(func(p pair) {
 		if p.then.absent() {
 			w.add(command.Delete(bytesOf(p.key)), Value{})
@@ -50,7 +50,7 @@ func (s *State) DryRun(c *pb.Command) Result {
 	d := &demand{quotas: s.quotas, grouped: true}
 	s.mu.RUnlock()
 	var longestKey, longestValue int
-	plan := revertPlan{Revert: r, comparison: comparison{state: s, lock: s.mu.RLocker()}}
+	plan := revertPlan{Revert: r, state: s, lock: s.mu.RLocker()}
 	err := plan.run(func(p pair) {
 		if d.add(p.key, p.now.quotaBytes(), p.then.rec.quotaBytes(), Value{}); !p.then.absent() {
 			longestKey, longestValue = max(longestKey, len(p.key)), max(longestValue, p.then.rec.fields().value.Len())

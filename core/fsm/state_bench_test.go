@@ -132,7 +132,7 @@ func BenchmarkPage(b *testing.B) {
 			s := &stateStore{state: New()}
 			putAll(s, keys)
 			for b.Loop() {
-				if _, err := s.state.List(Query{Range: Range{From: "8"}}); err != nil {
+				if _, err := s.state.List(Query{From: "8"}); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -51,7 +51,7 @@ func TestTransactionRefuses(t *testing.T) {
 func TestQuota(t *testing.T) {
 	s := applied(t, command.Write(command.Put([]byte("a"), make([]byte, 1000)), command.Put([]byte("b"), make([]byte, 1000))))
 	lease := applyOne(s, command.GrantLease(1e9)).ID
-	applyAll(t, s, command.Configure(&pb.Settings{QuotaBytes: proto.Uint64(s.Size())}))
+	applyAll(t, s, command.Configure(&pb.Settings{QuotaBytes: new(s.Size())}))
 	put := func(key string, size int) *pb.Mutation { return command.Put([]byte(key), make([]byte, size)) }
 	for _, test := range []struct {
 		name string

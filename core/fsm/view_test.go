@@ -69,7 +69,7 @@ func TestViewIsUnaffectedByLaterEntries(t *testing.T) {
 }
 
 func TestViewOmitsDefaultSettings(t *testing.T) {
-	s, want := New(), &pb.Settings{QuotaBytes: proto.Uint64(defaultQuota), MaxKeyBytes: proto.Uint64(7)}
+	s, want := New(), &pb.Settings{QuotaBytes: new(defaultQuota), MaxKeyBytes: proto.Uint64(7)}
 	applyNewest(s, command.Configure(want))
 	v := s.View()
 	defer v.Release()

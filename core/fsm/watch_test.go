@@ -42,7 +42,7 @@ func TestPreviousVersionWithinOneRevision(t *testing.T) {
 // A scan reports every change once and in order, whether or not the history still has it.
 func TestScanOutlivesHistory(t *testing.T) {
 	for _, keep := range []uint64{1, 7, 50, 1000} {
-		s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: proto.Uint64(keep)}))
+		s := applied(t, command.Configure(&pb.Settings{HistoryRevisions: new(keep)}))
 		write := func(i int) {
 			applyAll(t, s, command.Write(command.Put(fmt.Appendf(nil, "a%d", i), nil), command.Put(fmt.Appendf(nil, "b%d", i), nil)))
 		}

@@ -104,11 +104,12 @@ func fromMillis(ms int64) time.Time {
 // Archives returns what this node knows about the cluster's archives, as in GET /status.
 func (h *Handler) Archives() (all []api.ArchiveStatus) {
 	for _, a := range h.node.State().Archives() {
-		s := api.ArchiveStatus{Started: fromMillis(a.GetStartedMs()), Archive: api.Archive{
-			Name: a.GetName(), KeepSeconds: a.GetKeepSeconds(), IntervalSeconds: a.GetIntervalSeconds(),
+		s := api.ArchiveStatus{
+			Started: fromMillis(a.GetStartedMs()),
+			Name:    a.GetName(), KeepSeconds: a.GetKeepSeconds(), IntervalSeconds: a.GetIntervalSeconds(),
 			From: fromMillis(a.GetFromMs()), To: fromMillis(a.GetToMs()), LastGap: fromMillis(a.GetLastGapMs()), Error: a.GetError(),
 			Verified: fromMillis(a.GetVerifiedMs()), VerifyError: a.GetVerifyError(),
-		}}
+		}
 		e := a.GetEarlier()
 		s.Earlier = api.EarlierCluster{Revision: e.GetRevision(), Time: fromMillis(e.GetTimeMs()), KeptRevision: e.GetKeptRevision()}
 		s.Earlier.ClusterID, s.Earlier.Timeline, _ = strings.Cut(e.GetClusterId(), "/")

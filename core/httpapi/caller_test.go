@@ -111,7 +111,7 @@ func TestEnforcingOnSingleNode(t *testing.T) {
 	if _, err := h.service.MayEnforce(true); err == nil {
 		t.Error("it is allowed although the members are unknown")
 	}
-	s.members = []node.Member{{Peer: node.Peer{ID: "n1"}}}
+	s.members = []node.Member{{ID: "n1"}}
 	done, err := h.service.MayEnforce(true)
 	if err != nil {
 		t.Fatal(err)

@@ -267,7 +267,7 @@ func decodeJoin(body []byte) (node.JoinRequest, error) {
 		return node.JoinRequest{}, err
 	}
 	r := node.JoinRequest{
-		Peer:      node.Peer{ID: j.ID, RaftAddr: j.Addr, HTTPAddr: j.HTTPAddr},
+		ID: j.ID, RaftAddr: j.Addr, HTTPAddr: j.HTTPAddr,
 		ClusterID: j.ClusterID, LogStore: j.LogStore, Transport: j.Transport,
 		CommandVersion: j.CommandVersion, Announce: j.Announce, EncryptionChange: j.EncryptionChange, Nonvoter: j.Nonvoter,
 		PeerURLs: j.PeerURLs, ClientURLs: j.ClientURLs,

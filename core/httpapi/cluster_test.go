@@ -56,9 +56,9 @@ func TestCluster(t *testing.T) {
 	now := time.Unix(1000, 0)
 	n := newFake("n1")
 	n.members = []node.Member{
-		{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader, LastContact: now.Add(-time.Second), Incarnation: 1<<63 + 1},
-		{Peer: node.Peer{ID: "n2"}, Role: node.RoleVoter, LastContact: now.Add(-40 * time.Millisecond)},
-		{Peer: node.Peer{ID: "n3"}, Role: node.RoleNonvoter},
+		{ID: "n1", Role: node.RoleLeader, LastContact: now.Add(-time.Second), Incarnation: 1<<63 + 1},
+		{ID: "n2", Role: node.RoleVoter, LastContact: now.Add(-40 * time.Millisecond)},
+		{ID: "n3", Role: node.RoleNonvoter},
 	}
 	s := serve(t, n, testOptions{Now: func() time.Time { return now }})
 	_, body := callServer(t, "GET", s.URL+"/cluster", "")
@@ -72,7 +72,7 @@ func TestCluster(t *testing.T) {
 
 	// A follower returns the leader's view while the leader is reachable.
 	f := newFake("n2").follow(at("n1", s))
-	f.members = []node.Member{{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader}}
+	f.members = []node.Member{{ID: "n1", Role: node.RoleLeader}}
 	fs := serve(t, f, testOptions{})
 	resp, body := callServer(t, "GET", fs.URL+"/cluster", "")
 	if c := clusterOf(t, body); len(c.Members) != 3 || c.Members[1].LastContactMS == nil || resp.Header.Get(api.HeaderNode) != "n1" {
@@ -97,7 +97,7 @@ func TestJoin(t *testing.T) {
 			t.Errorf("%v: got %s", mode, body)
 		}
 		want := node.JoinRequest{
-			Peer: node.Peer{ID: "n3", RaftAddr: "10.0.0.3:12000", HTTPAddr: "10.0.0.3:11000"}, ClusterID: "c1",
+			ID: "n3", RaftAddr: "10.0.0.3:12000", HTTPAddr: "10.0.0.3:11000", ClusterID: "c1",
 			Incarnation: 1<<63 + 1, LogStore: "bolt", Transport: "tcp", CommandVersion: 1,
 			EtcdID: 42, PeerURLs: "http://a:1,http://b:1", ClientURLs: "http://c:1",
 		}
@@ -282,7 +282,7 @@ func TestSilentMembers(t *testing.T) {
 
 func TestClusterWarnsOfAMemberThatIsBehind(t *testing.T) {
 	n := newFake("n1")
-	n.members = []node.Member{{Peer: node.Peer{ID: "n1"}}, {Peer: node.Peer{ID: "n2"}, Behind: "behind by 1MiB", BehindRemedy: "write less", ReceivesSnapshot: true}}
+	n.members = []node.Member{{ID: "n1"}, {ID: "n2", Behind: "behind by 1MiB", BehindRemedy: "write less", ReceivesSnapshot: true}}
 	c := clusterOf(t, call(newHandler(n, testOptions{}), "GET", "/cluster", "").Body.String())
 	details := []api.Warning{{Code: api.WarningBehind, Member: "n2", Snapshot: true, Message: "behind by 1MiB", Remedy: "write less"}}
 	if !slices.Equal(c.WarningDetails, details) {
@@ -316,7 +316,7 @@ func TestClusterWarnsOfOldAnnouncements(t *testing.T) {
 func TestChangeMembers(t *testing.T) {
 	for _, mode := range []Forward{Proxy, Redirect, Reject} {
 		leader, follower, _, url := pair(t, mode)
-		leader.members = []node.Member{{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader}, {Peer: node.Peer{ID: "n3"}, Role: node.RoleNonvoter, Drained: true, Joining: true}}
+		leader.members = []node.Member{{ID: "n1", Role: node.RoleLeader}, {ID: "n3", Role: node.RoleNonvoter, Drained: true, Joining: true}}
 		for _, body := range []string{`{"drained":true}`, `{"drained":false}`, `{"votes":true}`, `{"votes":false}`} {
 			resp, answer := callServer(t, "PATCH", url+"/cluster/n3", body)
 			var m api.Member

@@ -436,7 +436,7 @@ func (h *Handler) compare(w *response, r *http.Request, q pastQuery) (then fsm.S
 		return then, page, err
 	}
 	then, err = h.spanAt(q.since)
-	query := fsm.DiffQuery{Range: fsm.Range{From: cmp.Or(q.key, q.From), To: q.To}, Then: then.First, Last: then.Last, Past: q.kind == pastKeys, Limit: q.limit}
+	query := fsm.DiffQuery{From: cmp.Or(q.key, q.From), To: q.To, Then: then.First, Last: then.Last, Past: q.kind == pastKeys, Limit: q.limit}
 	if query.Past {
 		query.Now = q.until.revision // of the previous page
 	} else if err == nil && q.until.given {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -247,15 +248,15 @@ func TestUploadsAreBounded(t *testing.T) {
 		uploads[i] = conn
 	}
 	body := make([]byte, size)
-	for i := len(uploads) - 1; i >= 0; i-- {
+	for i, upload := range slices.Backward(uploads) {
 		want := http.StatusOK
 		if i >= fits {
 			want = http.StatusServiceUnavailable
 		}
-		if _, err := uploads[i].Write(body); err != nil {
+		if _, err := upload.Write(body); err != nil {
 			t.Fatal(err)
 		}
-		resp := newResponses(uploads[i]).next(t)
+		resp := newResponses(upload).next(t)
 		text, _ := io.ReadAll(resp.Body)
 		if resp.StatusCode != want {
 			t.Fatalf("upload %d of %d: got %s %s, want %d", i, fits, resp.Status, text, want)

@@ -112,7 +112,7 @@ func TestPages(t *testing.T) {
 func TestPageOfLargeValues(t *testing.T) {
 	half := bytes.Repeat([]byte("\xff"), maxPageBytes/2)
 	page := fsm.Page{Revision: 3, Items: []fsm.KeyValue{{Key: "a", Value: fsm.ValueOf(half)}, {Key: "b", Value: fsm.ValueOf(half)}, {Key: "c", Value: fsm.ValueOf(half)}}}
-	b, _ := appendPage(nil, page, fsm.Query{Range: fsm.Range{To: "d"}})
+	b, _ := appendPage(nil, page, fsm.Query{To: "d"})
 	if want := `],"cursor":"` + (cursor{3, fsm.Range{From: "c", To: "d"}}).String() + "\"}\n"; !bytes.HasSuffix(b, []byte(want)) {
 		t.Errorf("it ends with %q, want %q", b[len(b)-60:], want)
 	}
@@ -378,8 +378,8 @@ func TestListingContinuesAtAnotherNode(t *testing.T) {
 	target := goesOn.URL + "/keys?consistency=linearizable&min_revision=5&limit=1&cursor=" + page.Cursor
 	resp, body := callServer(t, "GET", target, "")
 	wantProblem(t, resp.StatusCode, resp.Header, body, 410, api.CodeCompacted) // it knows no other member
-	dead := node.Member{Peer: node.Peer{ID: "n0", HTTPAddr: "127.0.0.1:1"}}
-	other.members = []node.Member{dead, {Peer: node.Peer{ID: "n2", HTTPAddr: addr(goesOn)}}, {Peer: *at("n1", began)}}
+	dead := node.Member{ID: "n0", HTTPAddr: "127.0.0.1:1"}
+	other.members = []node.Member{dead, {ID: "n2", HTTPAddr: addr(goesOn)}, {Peer: *at("n1", began)}}
 	resp, body = callServer(t, "GET", target, "")
 	want := fmt.Sprintf(`{"revision":10,"items":[{"key":"3","value":"old","create_revision":4,"mod_revision":4,"version":1,"lease":""}],"cursor":%q}`+"\n",
 		cursor{10, fsm.Range{From: "4"}}.String())
@@ -395,7 +395,7 @@ func TestSilentMembersDoNotDelayListing(t *testing.T) {
 		other.write("old")
 		other.write("new")
 		for _, id := range []string{"old1", "old2", "old3", "n1", "spare"} {
-			other.members = append(other.members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: id + ":80"}})
+			other.members = append(other.members, node.Member{ID: id, HTTPAddr: id + ":80"})
 		}
 		keeper := serveInBubble(t, newHandler(one, testOptions{}))
 		h := newHandler(other, testOptions{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -613,8 +613,8 @@ func TestEventsAreEncodedLikeTheirType(t *testing.T) {
 	}
 	for i, text := range texts {
 		for _, e := range []fsm.Event{
-			{KeyValue: fsm.KeyValue{Key: "k", Value: fsm.ValueOf([]byte(text)), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: uint64(i)}},
-			{KeyValue: fsm.KeyValue{Key: "k" + text, ModRevision: 2}, Deleted: true, Position: fsm.Position{Revision: 2, N: i}},
+			{Key: "k", Value: fsm.ValueOf([]byte(text)), CreateRevision: 1, ModRevision: 2, Version: 3, Lease: uint64(i)},
+			{Key: "k" + text, ModRevision: 2, Deleted: true, Position: fsm.Position{Revision: 2, N: i}},
 		} {
 			wire := wireEvent(e)
 			data, _ := wire.MarshalJSON()

@@ -101,7 +101,7 @@ func TestPreconnect(t *testing.T) {
 		var members []node.Member
 		for id, role := range map[string]node.Role{"n1": node.RoleLeader, "n2": node.RoleVoter, "n3": node.RoleVoter, "n4": node.RoleNonvoter} {
 			servers[id+":1"] = newPipeMember(t, id)
-			members = append(members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: id + ":1"}, Role: role})
+			members = append(members, node.Member{ID: id, HTTPAddr: id + ":1", Role: role})
 		}
 		n := newFake("n1:1")
 		l := New(n, "c1", func(_ context.Context, _, addr string) (net.Conn, error) { return servers[addr].dial() })

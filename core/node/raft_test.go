@@ -26,8 +26,8 @@ func TestLateEntriesDoNotTruncateLog(t *testing.T) {
 		send := func(count uint64) {
 			t.Helper()
 			request := &raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("n0"), Addr: []byte("raft-n0")},
-				Term:      term, PrevLogEntry: last, PrevLogTerm: term,
+				ProtocolVersion: 3, ID: []byte("n0"), Addr: []byte("raft-n0"),
+				Term: term, PrevLogEntry: last, PrevLogTerm: term,
 			}
 			for i := range count {
 				request.Entries = append(request.Entries, &raft.Log{Index: last + 1 + i, Term: term, Type: raft.LogNoop})
@@ -141,7 +141,7 @@ func TestMemberOfALaterTermReturns(t *testing.T) {
 		candidate.Connect(n.trans.LocalAddr(), n.trans)
 		later := leader.Term() + 5
 		if err := candidate.RequestVote(raft.ServerID(n.ID()), n.trans.LocalAddr(), &raft.RequestVoteRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, Addr: []byte("raft-n9")}, Term: later, LeadershipTransfer: true,
+			ProtocolVersion: 3, Addr: []byte("raft-n9"), Term: later, LeadershipTransfer: true,
 		}, new(raft.RequestVoteResponse)); err != nil {
 			t.Fatal(err)
 		}
@@ -174,8 +174,8 @@ func TestEntriesOvertakenBySnapshot(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		net.isolate(n)
 		late := &raft.AppendEntriesRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(leader.ID()), Addr: []byte(leader.cfg.RaftAddr)},
-			Term:      leader.Term(), PrevLogEntry: n.raft.LastIndex() - 1, PrevLogTerm: leader.Term(),
+			ProtocolVersion: 3, ID: []byte(leader.ID()), Addr: []byte(leader.cfg.RaftAddr),
+			Term: leader.Term(), PrevLogEntry: n.raft.LastIndex() - 1, PrevLogTerm: leader.Term(),
 		}
 		for i := range 10 {
 			net.put(leader, fmt.Sprint(i), "v")

@@ -38,7 +38,7 @@ func TestClusterUsesTheNewestVersionOfAll(t *testing.T) {
 		}
 
 		var refused *Refusal
-		_, err = leader.Join(t.Context(), JoinRequest{Peer: Peer{ID: "old", RaftAddr: "old"}, Incarnation: 99, CommandVersion: command.Version - 1})
+		_, err = leader.Join(t.Context(), JoinRequest{ID: "old", RaftAddr: "old", Incarnation: 99, CommandVersion: command.Version - 1})
 		if !errors.As(err, &refused) || refused.Code != api.RefusedTooOld {
 			t.Errorf("an older release may join: %v", err)
 		}

@@ -31,9 +31,8 @@ func TestLeaderHandsOver(t *testing.T) {
 			if n == second {
 				continue
 			}
-			older := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(second.ID()), Addr: []byte(second.cfg.RaftAddr),
-			}}
+			older := &raft.TimeoutNowRequest{
+				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(second.ID()), Addr: []byte(second.cfg.RaftAddr)}
 			if err := second.trans.TimeoutNow("", n.trans.LocalAddr(), older, new(raft.TimeoutNowResponse)); err != nil {
 				t.Error(err)
 			}

@@ -37,7 +37,7 @@ func TestLeaderWithoutSnapshotHandsOver(t *testing.T) {
 				cfg.Snapshots, cfg.Timing = &stores[1], first.cfg.Timing
 				second, behind := net.join(cfg), net.join(net.config("n2"))
 				net.isolate(behind)
-				for _, value := range strings.Fields("1 2 3 4 5") {
+				for value := range strings.FieldsSeq("1 2 3 4 5") {
 					net.put(first, "key", value)
 				}
 				time.Sleep(2 * time.Minute) // the leader stops keeping the log for either follower

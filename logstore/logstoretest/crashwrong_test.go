@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -275,9 +276,7 @@ func (d *diary) apply(r diaryRecord) {
 	for i := r.Low; i <= r.High && r.High > 0; i++ {
 		delete(d.logs, i)
 	}
-	for k, v := range r.Keys {
-		d.keys[k] = v
-	}
+	maps.Copy(d.keys, r.Keys)
 }
 
 func (d *diary) add(r diaryRecord) error {

@@ -419,7 +419,7 @@ const shrinkTime = 5 * time.Second
 // takeSteps calls do with a run on a new store, and then reads all of it, also after reopening.
 func (l *lab) takeSteps(do func(*run) error) (*run, error) {
 	d := &driver{open: l.open, together: together}
-	r := &run{progress: progress{model: newModel()}, volatile: l.volatile, reads: math.MaxInt}
+	r := &run{model: newModel(), volatile: l.volatile, reads: math.MaxInt}
 	r.ask = func(q request) (a reply, err error) {
 		l.alive()
 		err = together(func() (err error) {

@@ -135,8 +135,8 @@ func detach(v reflect.Value) {
 			*t = t.Round(0) // a real network drops the monotonic clock reading
 			return
 		}
-		for i := range v.NumField() {
-			detach(v.Field(i))
+		for _, field := range v.Fields() {
+			detach(field)
 		}
 	case reflect.Map, reflect.Interface, reflect.Func, reflect.Chan, reflect.UnsafePointer:
 		panic(fmt.Sprintf("memtransport: cannot copy a %s", v.Type()))
@@ -187,8 +187,8 @@ func (e *endpoint) request(id raft.ServerID, target raft.ServerAddress, args any
 		}
 	}
 	return &request{
-		Message: Message{Call: e.network.nextCall(), From: e.name, To: to, Request: deepCopy(args)},
-		sender:  e, wanted: string(id), target: string(target),
+		Call: e.network.nextCall(), From: e.name, To: to, Request: deepCopy(args),
+		sender: e, wanted: string(id), target: string(target),
 		reply: &reply{there: make(chan struct{})},
 	}
 }

@@ -20,8 +20,8 @@ func heartbeatRules() []Rule {
 // beat is what Raft sends as a heartbeat, and what makes it one.
 func beat() *raft.AppendEntriesRequest {
 	return &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a's address")},
-		Term:      7,
+		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a's address"),
+		Term: 7,
 	}
 }
 

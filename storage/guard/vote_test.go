@@ -238,8 +238,8 @@ func askForVote(t *testing.T, s logstore.Store) (granted bool) {
 	}()
 	var answer raft.RequestVoteResponse
 	err = fromB.RequestVote("V", "V", &raft.RequestVoteRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("B"), Addr: []byte("B")},
-		Term:      9, LastLogIndex: 2, LastLogTerm: 1,
+		ProtocolVersion: 3, ID: []byte("B"), Addr: []byte("B"),
+		Term: 9, LastLogIndex: 2, LastLogTerm: 1,
 	}, &answer)
 	if err != nil {
 		t.Fatal(err)

@@ -175,17 +175,17 @@ var _ pebble.Logger = slogLogger{}
 
 type slogLogger struct{ to *slog.Logger }
 
-func (l slogLogger) Infof(format string, args ...interface{}) {
+func (l slogLogger) Infof(format string, args ...any) {
 	l.to.Debug("pebble", "event", fmt.Sprintf(format, args...))
 }
 
-func (l slogLogger) Errorf(format string, args ...interface{}) {
+func (l slogLogger) Errorf(format string, args ...any) {
 	l.to.Error("pebble", "event", fmt.Sprintf(format, args...))
 }
 
 // Fatalf must not return, because pebble would continue as if nothing had failed. It
 // panics because only main may exit. See the package documentation.
-func (l slogLogger) Fatalf(format string, args ...interface{}) {
+func (l slogLogger) Fatalf(format string, args ...any) {
 	reason := fmt.Sprintf(format, args...)
 	l.to.Error("fatal pebble error: terminating the process", "reason", reason)
 	panic("pebblestore: fatal error: " + reason)

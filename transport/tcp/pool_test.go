@@ -50,7 +50,7 @@ func async(t *testing.T, f func() error) (wait func()) {
 
 // sendCommit sends a commit index from a to b. With index 0, that is a heartbeat.
 func sendCommit(a *network, b rafttransport.Transport, index uint64) error {
-	args := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a")}, Term: 1, LeaderCommitIndex: index}
+	args := &raft.AppendEntriesRequest{Addr: []byte("a"), Term: 1, LeaderCommitIndex: index}
 	return a.AppendEntries("b", b.LocalAddr(), args, new(raft.AppendEntriesResponse))
 }
 

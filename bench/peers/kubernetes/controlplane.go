@@ -47,7 +47,7 @@ func (b *controlPlaneBenchmark) measure(ctx context.Context, s store) (all []res
 		return nil, fmt.Errorf("-pods is too large: a node runs at most %d", podsOfNode)
 	}
 	err = s.with(ctx, func(c *cluster) error {
-		p := &controlPlane{Programs: servers.Programs{Dir: c.Dir}, token: rand.Text()}
+		p := &controlPlane{Dir: c.Dir, token: rand.Text()}
 		defer p.KillAll()
 		if err := p.startAPIServer(ctx, b.bin, c); err != nil {
 			return err

@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-
-	"github.com/forkbikash/keyval/bench/peers/internal/servers"
 )
 
 // A samplePod is a running pod as an API server has stored it: in protobuf, with its defaults and
@@ -29,7 +27,7 @@ func (p samplePod) named(name string) string {
 func encodePods(ctx context.Context, s store, bin string) (all []samplePod, err error) {
 	const namespace = "/api/v1/namespaces/default"
 	err = s.with(ctx, func(c *cluster) error {
-		p := &controlPlane{Programs: servers.Programs{Dir: c.Dir}, token: rand.Text()}
+		p := &controlPlane{Dir: c.Dir, token: rand.Text()}
 		defer p.KillAll()
 		if err := p.startAPIServer(ctx, bin, c); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"runtime"
 	"sync"
@@ -90,9 +91,7 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 	if err != nil {
 		return nil, err
 	}
-	for name, values := range header {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, header)
 	r.Header.Set("Content-Type", Type)
 	resp, err := t.RoundTrip(r)
 	if err != nil {

@@ -53,7 +53,7 @@ func (s *Store) grant(body []byte) api.Lease {
 	s.granted++
 	id := strconv.Itoa(s.granted)
 	s.leases[id] = &lease{
-		Lease: api.Lease{ID: id, TTL: asked.TTL},
+		ID: id, TTL: asked.TTL,
 		end: time.AfterFunc(time.Duration(asked.TTL)*time.Second, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()

@@ -224,7 +224,7 @@ func lead(t *testing.T, a rafttransport.Transport, b raft.ServerAddress) error {
 }
 
 func heartbeatRequest() *raft.AppendEntriesRequest {
-	return &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("a")}, Term: 1}
+	return &raft.AppendEntriesRequest{Addr: []byte("a"), Term: 1}
 }
 
 func entryRequest() *raft.AppendEntriesRequest {

@@ -45,7 +45,7 @@ func (m *members) ID() string { return "self" }
 
 func (m *members) Cluster() (c node.Cluster) {
 	for _, id := range []string{"self", "well", "frozen", "moved", "stranger"} {
-		c.Members = append(c.Members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: id + ":1", RaftAddr: id + ":2"}})
+		c.Members = append(c.Members, node.Member{ID: id, HTTPAddr: id + ":1", RaftAddr: id + ":2"})
 	}
 	return c
 }

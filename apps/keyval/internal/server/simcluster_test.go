@@ -141,7 +141,7 @@ func (n simNode) ID() string { return simID(n.self) }
 
 func (n simNode) Cluster() (c node.Cluster) {
 	for i := range 3 {
-		c.Members = append(c.Members, node.Member{Peer: node.Peer{ID: simID(i), HTTPAddr: simID(i) + ":" + httpPort, RaftAddr: simID(i) + ":" + raftPort}})
+		c.Members = append(c.Members, node.Member{ID: simID(i), HTTPAddr: simID(i) + ":" + httpPort, RaftAddr: simID(i) + ":" + raftPort})
 	}
 	return c
 }

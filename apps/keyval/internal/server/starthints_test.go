@@ -19,9 +19,9 @@ func TestNeededVoters(t *testing.T) {
 		{"spare", "a", "a"},
 		{"spare", "a b c", "2 of a, b, c"},
 	} {
-		members := []node.Member{{Peer: node.Peer{ID: "spare"}, Role: node.RoleNonvoter}}
+		members := []node.Member{{ID: "spare", Role: node.RoleNonvoter}}
 		for id := range strings.FieldsSeq(tt.voters) {
-			members = append(members, node.Member{Peer: node.Peer{ID: id}, Role: node.RoleVoter})
+			members = append(members, node.Member{ID: id, Role: node.RoleVoter})
 		}
 		if got := neededVoters(tt.self, members); got != tt.want {
 			t.Errorf("%s with the voters %q: got %q, want %q", tt.self, tt.voters, got, tt.want)

@@ -119,7 +119,7 @@ func (c *timelineCollector) local(q api.TimelineQuery) api.Timeline {
 func (c *timelineCollector) parts(ctx context.Context, q api.TimelineQuery, own api.Timeline) []api.Timeline {
 	members := c.s.node.Cluster().Members
 	if !slices.ContainsFunc(members, func(m node.Member) bool { return m.ID == own.NodeID }) { // it is joining
-		members = append(members, node.Member{Peer: node.Peer{ID: own.NodeID}})
+		members = append(members, node.Member{ID: own.NodeID})
 	}
 	select {
 	case c.slots <- struct{}{}:

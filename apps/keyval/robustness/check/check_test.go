@@ -107,15 +107,15 @@ func TestBadHistories(t *testing.T) {
 			Call: 200, Return: 201, Outcome: Done, Revision: 10, Prefix: "bank/", Writes: []Item{{Key: "bank/", Deleted: true}},
 		})},
 		{"a write that was applied twice", Once, func(h *History) {
-			*all(h) = append(*all(h), Change{Item: Item{Key: "k", Value: "v1"}, ID: "11", Revision: 11})
+			*all(h) = append(*all(h), Change{Key: "k", Value: "v1", ID: "11", Revision: 11})
 		}},
 		{"a write that was refused", Once, func(h *History) { h.Ops[0].Outcome = Refused }},
 		{"a write whose condition failed", Once, func(h *History) { h.Ops[2].Failed = true }},
 		{"a write that nobody made", Once, func(h *History) { (*all(h))[1].Value = "v9" }},
 		{"a deletion that was applied twice", Once, func(h *History) {
 			extra(Op{Call: 200, Return: 201, Outcome: Done, Revision: 11, Writes: []Item{{Key: "k", Value: "v5"}}})(h)
-			*all(h) = append(*all(h), Change{Item: Item{Key: "k", Value: "v5"}, ID: "11", Revision: 11},
-				Change{Item: Item{Key: "k", Deleted: true}, ID: "12", Revision: 12})
+			*all(h) = append(*all(h), Change{Key: "k", Value: "v5", ID: "11", Revision: 11},
+				Change{Key: "k", Deleted: true, ID: "12", Revision: 12})
 		}},
 		{"a stale read that was never true", TrueRead, extra(Op{
 			Call: 200, Return: 201, Outcome: Done, Revision: 2, Reads: []Item{{Key: "k", Value: "v1"}},
@@ -127,7 +127,7 @@ func TestBadHistories(t *testing.T) {
 		{"a lease that ended early", LeaseEarly, func(h *History) { h.Leases[0].Until = 222 }},
 		{"a write without the lock", Exclusive, func(h *History) { (*all(h))[8].Value = "5#1" }},
 		{"a write with an old token", Exclusive, func(h *History) {
-			*all(h) = append(*all(h), Change{Item: Item{Key: "guarded", Value: "6#2"}, ID: "11", Revision: 11})
+			*all(h) = append(*all(h), Change{Key: "guarded", Value: "6#2", ID: "11", Revision: 11})
 		}},
 		{"two states of an index", SameState, func(h *History) { h.States[1].Checksum = "ab" }},
 	} {

@@ -42,7 +42,7 @@ type node struct {
 }
 
 func (r *round) newCluster(name string, size int) *cluster {
-	c := &cluster{round: r, name: name, model: newModel(), access: access{announced: map[string]bool{}}}
+	c := &cluster{round: r, name: name, model: newModel(), announced: map[string]bool{}}
 	first := r.rand.IntN(len(stores))
 	for i := range size {
 		n := &node{Node: harness.NewNode(r.t, r.dir, fmt.Sprint(name, i)), store: stores[(first+i)%len(stores)], setAside: map[string][]string{}}

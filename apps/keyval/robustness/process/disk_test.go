@@ -93,7 +93,7 @@ func TestNodeDoesNotSeePowerCut(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = out.Read(make([]byte, 1))
-		err = errors.Join(err, (&node{disk: d, Node: fleet.Node{Process: &fleet.Process{Cmd: writer}}}).cutPower())
+		err = errors.Join(err, (&node{disk: d, Process: &fleet.Process{Cmd: writer}}).cutPower())
 		seen, readErr := io.ReadAll(out)
 		_ = writer.Wait() // reports the kill
 		if err := errors.Join(err, readErr, d.unmount(), d.mount()); err != nil {

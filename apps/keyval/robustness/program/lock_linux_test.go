@@ -131,7 +131,7 @@ func TestLockKillsChildProcesses(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, pid := range strings.Fields(string(b)) {
+			for pid := range strings.FieldsSeq(string(b)) {
 				if cmdline, err := os.ReadFile("/proc/" + pid + "/cmdline"); err == nil && len(cmdline) > 0 {
 					t.Errorf("process %s runs on beside the next holder: %q", pid, cmdline)
 					exec.Command("kill", "-9", pid).Run() //nolint:errcheck // it may have exited already
@@ -147,7 +147,7 @@ func childrenOf(t *testing.T, parent int) (pids []int) {
 	if err != nil {
 		t.Fatal("ps: ", err)
 	}
-	for _, field := range strings.Fields(string(out)) {
+	for field := range strings.FieldsSeq(string(out)) {
 		pid, err := strconv.Atoi(field)
 		if err != nil {
 			t.Fatal(err)

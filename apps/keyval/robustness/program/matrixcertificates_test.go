@@ -144,7 +144,7 @@ func (m *matrix) tryMemberExpiry() {
 	c := m.copyOf(m.third(at))
 	for valid := 3 * time.Second; ; valid *= 2 {
 		expired := time.Now().Add(valid)
-		held := holding{credential: c.signed("expiring certificate", voterAbilities, c.node, c.key(), valid), loss: loss{lost: everything &^ canRenew}}
+		held := holding{credential: c.signed("expiring certificate", voterAbilities, c.node, c.key(), valid), lost: everything &^ canRenew}
 		all := m.newTrials([]holding{held}, at)
 		defer all.close()
 		err := all.each((*trial).openStreams)

@@ -233,7 +233,7 @@ func (m *matrix) tryDemotion() {
 	n := m.addMember()
 	defer m.removeMember(n)
 	m.tryWithBystanders(func() { m.admin(http.MethodPatch, "/cluster/"+n.ID, `{"votes":false}`) },
-		holding{credential: m.copyOf(n).certificate("voter's certificate", voterAbilities), loss: loss{lost: canFetchKey}})
+		holding{credential: m.copyOf(n).certificate("voter's certificate", voterAbilities), lost: canFetchKey})
 }
 
 func (m *matrix) tryReplacement() {

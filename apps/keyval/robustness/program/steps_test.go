@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"path/filepath"
 	"strings"
@@ -257,9 +258,7 @@ func TestSecuringSurvivesLeaderKillInEachStep(t *testing.T) {
 		c.atStep(step)
 		way.turn(step == api.EncryptionSend || step == api.EncryptionRequire) // the intermediate steps accept both plain text and TLS
 		w.awaitMore(t, 20)
-		for k, v := range w.stop() {
-			acked[k] = v
-		}
+		maps.Copy(acked, w.stop())
 		var e api.Encryption
 		if err := c.nodes[0].getJSON("/encryption", &e); err != nil {
 			t.Fatal(err)

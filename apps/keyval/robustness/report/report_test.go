@@ -37,7 +37,7 @@ func TestReportGrows(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "report")
 	good := Run{
 		Seed: 1, Store: "bolt", Transport: "tcp", Length: 3000, Faults: []Fault{{Name: "kill", On: "node1", From: 5, To: 900}},
-		Traffic: Traffic{Calls: 2, Gaps: []Gap{{0, 1500}}, Seconds: []Second{{}, {1, 20, 200}, {1, 3, 3}}},
+		Calls: 2, Gaps: []Gap{{0, 1500}}, Seconds: []Second{{}, {1, 20, 200}, {1, 3, 3}},
 	}
 	bad := Run{Seed: 2, Store: "wal", Transport: "grpc", Length: 1000, Broken: []string{"lost: <k>"}}
 	if err := Add(dir, good); err != nil {

@@ -3,7 +3,9 @@ package sim
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -108,9 +110,9 @@ func (d *disk) losePower(r *rand.Rand) (lost int) {
 		keep[c.file]--
 		held[i] = keep[c.file] >= 0
 	}
-	for i := len(d.unsynced) - 1; i >= 0; i-- {
+	for i, v := range slices.Backward(d.unsynced) {
 		if !held[i] {
-			d.unsynced[i].undo()
+			v.undo()
 			lost++
 		}
 	}
@@ -129,12 +131,8 @@ func (d *disk) note(file string, undo func()) uint64 {
 // holds d.mu.
 func (d *disk) copy() *disk {
 	c := newDisk(d.monotonic, false)
-	for i, l := range d.log {
-		c.log[i] = l
-	}
-	for k, v := range d.values {
-		c.values[k] = v
-	}
+	maps.Copy(c.log, d.log)
+	maps.Copy(c.values, d.values)
 	for k, v := range d.files {
 		c.files[k] = bytes.Clone(v)
 	}
@@ -260,8 +258,8 @@ func (d *disk) undoSince(number uint64) {
 			left = append(left, c)
 		}
 	}
-	for i := len(d.unsynced) - 1; i >= 0; i-- {
-		if c := d.unsynced[i]; c.file == logFile && c.number >= number {
+	for _, c := range slices.Backward(d.unsynced) {
+		if c.file == logFile && c.number >= number {
 			c.undo()
 		}
 	}

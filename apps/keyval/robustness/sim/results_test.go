@@ -79,7 +79,7 @@ func (s *results) String() string {
 func TestResultsCountUndecidedKeys(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "simulations.jsonl")
 	for _, keys := range [][]string{{"a", "b"}, nil, {"a"}} {
-		r := &Result{Verdict: check.Verdict{Undecided: keys}, History: &check.History{}}
+		r := &Result{Undecided: keys, History: &check.History{}}
 		readResults(t, file).add(t, resultOf(Config{}, r, 0))
 	}
 	if got, want := readResults(t, file).String(), " 3 undecided keys"; !strings.Contains(got, want) {

@@ -45,7 +45,7 @@ func (m *model) step() (name string, changed []raft.ServerID) {
 			return "fail after the removal", []raft.ServerID{id}
 		}
 		at := m.address()
-		m.members[id] = &modelPeer{Member: Member{ID: id, Address: at}, reachedAt: at}
+		m.members[id] = &modelPeer{ID: id, Address: at, reachedAt: at}
 		return "join", nil
 	}
 	switch m.IntN(10) {

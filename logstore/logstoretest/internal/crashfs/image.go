@@ -129,9 +129,7 @@ func (k Keep) settle(n *node) {
 	n.now = n.kept.clone()
 	if n.dir {
 		n.names = make(map[string]*node, len(n.keptNames))
-		for name, child := range n.keptNames {
-			n.names[name] = child
-		}
+		maps.Copy(n.names, n.keptNames)
 	}
 }
 

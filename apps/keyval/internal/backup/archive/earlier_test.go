@@ -36,7 +36,7 @@ type format11Cluster struct{ *fakeCluster }
 
 func (c format11Cluster) ReportArchive(ctx context.Context, report api.Archive) error {
 	if report.Earlier.Timeline != "" {
-		return &client.Error{Problem: api.Problem{Status: 400, Code: "unknown_field"}}
+		return &client.Error{Status: 400, Code: "unknown_field"}
 	}
 	return c.fakeCluster.ReportArchive(ctx, report)
 }
@@ -85,7 +85,7 @@ type format10Cluster struct{ *fakeCluster }
 
 func (c format10Cluster) ReportArchive(ctx context.Context, report api.Archive) error {
 	if report.Earlier.ClusterID != "" {
-		return &client.Error{Problem: api.Problem{Status: 400, Code: "unknown_field"}}
+		return &client.Error{Status: 400, Code: "unknown_field"}
 	}
 	return c.fakeCluster.ReportArchive(ctx, report)
 }

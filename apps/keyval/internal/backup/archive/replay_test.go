@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/command"
 )
 
@@ -210,7 +209,7 @@ func TestFormat(t *testing.T) {
 }
 
 func FuzzParseSegment(f *testing.F) {
-	want := record{LogEntry: api.LogEntry{Index: 1, Term: 2, Data: []byte("entry")}}
+	want := record{Index: 1, Term: 2, Data: []byte("entry")}
 	f.Add(want.appendTo([]byte(segmentMagic)))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if got, err := parseSegment(&object{last: 1, hash: entryHash(want.LogEntry)}, data); err == nil && !bytes.Equal(got[0].Data, want.Data) {

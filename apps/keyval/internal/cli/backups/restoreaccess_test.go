@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/cli/replace"
 	"github.com/forkbikash/keyval/apps/keyval/internal/cli/session"
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
@@ -31,7 +30,7 @@ func TestLateRevocationIsKept(t *testing.T) {
 	}
 	defer c.Close()
 
-	r := &restorer{Gate: replace.Gate{Session: &session.Session{Client: c, Stderr: io.Discard}}}
+	r := &restorer{Session: &session.Session{Client: c, Stderr: io.Discard}}
 	r.Options.Access, r.Backup.Access = true, &access.Records{Users: []*pb.User{{Name: "former"}}}
 	if err := r.recheckAccess(t.Context()); err == nil || !strings.Contains(err.Error(), "user former has changed") {
 		t.Errorf("got %v, want a refusal that names the user", err)

@@ -30,7 +30,7 @@ func TestTimesFromNodesAreLocal(t *testing.T) {
 		t.Errorf("got the event %q, want %q", got, want)
 	}
 	const key = `the key "` + utc + `" at `
-	if got, want := session.Cause(&client.Error{Problem: api.Problem{Detail: key + utc}}), key+local; got != want {
+	if got, want := session.Cause(&client.Error{Detail: key + utc}), key+local; got != want {
 		t.Errorf("got the error %q, want %q", got, want)
 	}
 }

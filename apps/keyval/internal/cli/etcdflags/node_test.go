@@ -123,7 +123,7 @@ func TestConfig(t *testing.T) {
 		}},
 		{"KEYVAL_RAFT_VERIFY=ca --listen-peer-urls https://h:80 --peer-cert-file c --peer-key-file k --peer-trusted-ca-file ca --peer-client-cert-auth=true", func(c *server.Config) {
 			c.RaftAddr, c.RaftAdvertise = "h:80", "h:80"
-			c.Certs = server.Certs{Files: certs.Files{CA: "ca", Cert: "c", Key: "k"}, Verify: certs.VerifyCA}
+			c.Certs = server.Certs{CA: "ca", Cert: "c", Key: "k", Verify: certs.VerifyCA}
 		}},
 		{"--cert-file c --key-file k --peer-cert-file c --peer-key-file k --peer-trusted-ca-file ca", func(*server.Config) {}},
 
@@ -136,7 +136,7 @@ func TestConfig(t *testing.T) {
 			c.HTTPAddr, c.AlsoHTTP, c.HTTPAdvertise = "127.0.0.1:2379", []string{"10.0.0.1:2379"}, "10.0.0.1:2379"
 			c.RaftAddr, c.RaftAdvertise, c.MetricsAddr = "10.0.0.1:2380", "10.0.0.1:2380", "127.0.0.1:2381"
 			c.HTTPS = server.HTTPS{Cert: "c", Key: "k", Clients: "ca", SharedAuthority: true}
-			c.Certs = server.Certs{Files: certs.Files{CA: "ca", Cert: "pc", Key: "pk"}}
+			c.Certs = server.Certs{CA: "ca", Cert: "pc", Key: "pk"}
 		}},
 
 		// Limits.

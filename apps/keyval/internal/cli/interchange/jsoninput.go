@@ -23,7 +23,7 @@ type jsonInput struct {
 }
 
 func newJSONInput(r io.Reader) *jsonInput {
-	in := &jsonInput{window: window{from: r}}
+	in := &jsonInput{from: r}
 	in.Decoder = jsontext.NewDecoder(&in.window, lenient)
 	return in
 }

@@ -14,7 +14,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/forkbikash/keyval/apps/keyval/internal/base/cmdline"
 	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/plugs"
 	"github.com/forkbikash/keyval/logstore"
@@ -195,7 +194,7 @@ func runMigration(t *testing.T, path string, table plugs.Table, step func(string
 	d, err := datadir.OpenExisting(path)
 	mustDo(t, err)
 	defer func() { mustDo(t, d.Close()) }()
-	p := program{Process: cmdline.Process{Stdout: io.Discard, Stderr: io.Discard}, plugs: table}
+	p := program{Stdout: io.Discard, Stderr: io.Discard, plugs: table}
 	m := &migration{program: p, dir: d, to: plugs.Choice{Name: "mine"}, step: step}
 	return m.run(t.Context())
 }
@@ -222,7 +221,7 @@ func wantMine(t *testing.T, path string, high uint64) {
 // The process dies before each step.
 func TestMigrateFailsAtEachStep(t *testing.T) {
 	var steps []string
-	mustDo(t, runMigration(t, member(t, "bolt", filled(t, 25)), plugsWith(ptr(1000)), func(step string) error {
+	mustDo(t, runMigration(t, member(t, "bolt", filled(t, 25)), plugsWith(new(1000)), func(step string) error {
 		steps = append(steps, step)
 		return nil
 	}))
@@ -232,7 +231,7 @@ func TestMigrateFailsAtEachStep(t *testing.T) {
 	for _, at := range steps {
 		t.Run(at, func(t *testing.T) {
 			path := member(t, "bolt", filled(t, 25))
-			err := runMigration(t, path, plugsWith(ptr(1000)), func(step string) error {
+			err := runMigration(t, path, plugsWith(new(1000)), func(step string) error {
 				if step == at {
 					return errKilled
 				}
@@ -246,13 +245,14 @@ func TestMigrateFailsAtEachStep(t *testing.T) {
 				mustDo(t, s.StoreLogs(aLog(26, 31)))
 				voted(t, s, termOf(31))
 			})
-			mustDo(t, runMigration(t, path, plugsWith(ptr(1000)), nil))
+			mustDo(t, runMigration(t, path, plugsWith(new(1000)), nil))
 			wantMine(t, path, 31)
 		})
 	}
 }
 
-func ptr[T any](v T) *T { return &v }
+//go:fix inline
+func ptr[T any](v T) *T { return new(v) }
 
 // A store that returns different data than it was given is detected.
 func TestMigrateDetectsFaultyStore(t *testing.T) {
@@ -297,7 +297,7 @@ func TestMigrateFailsAtItsOwnFiles(t *testing.T) {
 	for file, step := range map[string]string{"migration.json": "begin", "keyval.json": "switch"} {
 		t.Run(file, func(t *testing.T) {
 			path := member(t, "bolt", filled(t, 25))
-			err := runMigration(t, path, plugsWith(ptr(1000)), func(s string) error {
+			err := runMigration(t, path, plugsWith(new(1000)), func(s string) error {
 				if s == step {
 					return os.Mkdir(filepath.Join(path, file+".tmp"), 0o700) // where the file is first written
 				}
@@ -307,7 +307,7 @@ func TestMigrateFailsAtItsOwnFiles(t *testing.T) {
 				t.Fatalf("got %v, want an error that names %s", err, file)
 			}
 			wantLog(t, path, "bolt", 1, 25)
-			mustDo(t, runMigration(t, path, plugsWith(ptr(1000)), nil))
+			mustDo(t, runMigration(t, path, plugsWith(new(1000)), nil))
 			wantMine(t, path, 25)
 		})
 	}
@@ -316,10 +316,10 @@ func TestMigrateFailsAtItsOwnFiles(t *testing.T) {
 // A store that cannot resume what a killed process left gets a new directory.
 func TestMigrateRestartsUnresumableCopy(t *testing.T) {
 	path := member(t, "bolt", filled(t, 1100))
-	if err := runMigration(t, path, plugsWith(ptr(1)), nil); !errors.Is(err, errKilled) {
+	if err := runMigration(t, path, plugsWith(new(1)), nil); !errors.Is(err, errKilled) {
 		t.Fatalf("got %v", err)
 	}
-	table := plugsWith(ptr(1000))
+	table := plugsWith(new(1000))
 	open, opened := table.LogStores["mine"], 0
 	table.LogStores["mine"] = func(dir string, o logstore.Options) (logstore.Store, error) {
 		if opened++; opened == 1 {

@@ -193,7 +193,7 @@ func TestLiveMajorityCountsOnlyVoters(t *testing.T) {
 			var others []node.Member
 			add := func(role node.Role, addrs ...string) {
 				for _, addr := range addrs {
-					others = append(others, node.Member{Peer: node.Peer{HTTPAddr: addr}, Role: role})
+					others = append(others, node.Member{HTTPAddr: addr, Role: role})
 				}
 			}
 			serve := func() string {
@@ -240,7 +240,7 @@ func TestOnlyWaitingNodeMayBeUnverified(t *testing.T) {
 			t.Cleanup(s.Close)
 			peers := membership.New(slog.New(slog.DiscardHandler))
 			peers.HTTP = &http.Client{Transport: &http.Transport{DialContext: (&tls.Dialer{Config: dial}).DialContext}}
-			other := node.Member{Peer: node.Peer{HTTPAddr: s.Listener.Addr().String()}, Role: node.RoleVoter}
+			other := node.Member{HTTPAddr: s.Listener.Addr().String(), Role: node.RoleVoter}
 			_, err := refuseIfAlive(t.Context(), peers, datadir.Marker{ClusterID: "c1"}, node.Member{Role: node.RoleVoter}, []node.Member{other})
 			if (err == nil) != waiting {
 				t.Errorf("%s, waiting %t: got %v", name, waiting, err)

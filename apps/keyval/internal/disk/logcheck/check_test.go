@@ -85,7 +85,7 @@ func (n *testNode) snapshot(term, index uint64, cluster string) {
 // catchUp writes peers.json, as this release or an earlier one does.
 func (n *testNode) catchUp(released bool) {
 	m := n.dir.Marker()
-	r := rejoin.Record{Standing: datadir.Standing{ClusterID: m.ClusterID, NodeID: m.NodeID}}
+	r := rejoin.Record{ClusterID: m.ClusterID, NodeID: m.NodeID}
 	if !released {
 		r.Incarnation = m.Incarnation
 	}
@@ -164,7 +164,7 @@ func TestCheckPasses(t *testing.T) {
 		"released node that is catching up after keyval rejoin": func(n *testNode) {
 			n.log(3, 1)
 			n.store = n.joinAnew()
-			n.must(rejoin.Record{Standing: datadir.Standing{ClusterID: "c1", Rejoining: true}}.Write(n.dir.Path()))
+			n.must(rejoin.Record{ClusterID: "c1", Rejoining: true}.Write(n.dir.Path()))
 		},
 		"recovered":               func(n *testNode) { n.run(); n.recoverAt(20) },
 		"recovered without a log": func(n *testNode) { n.run(); n.loseLog(); n.recoverAt(10) },
@@ -240,7 +240,7 @@ func TestCheckRefuses(t *testing.T) {
 		}},
 		{name: "a release's empty log after keyval rejoin", want: earlier, setUp: func(n *testNode) {
 			n.setTerm(3)
-			n.must(errors.Join(n.dir.Renew(""), rejoin.Record{Standing: datadir.Standing{ClusterID: "c1", Rejoining: true}}.Write(n.dir.Path())))
+			n.must(errors.Join(n.dir.Renew(""), rejoin.Record{ClusterID: "c1", Rejoining: true}.Write(n.dir.Path())))
 		}},
 		{name: "log that a recovery did not see", want: "has entries after 10", noDamage: true, setUp: func(n *testNode) { n.run(); n.recoverAt(10) }},
 		{name: "log that a recovery has replaced", want: "not the one with which", setUp: func(n *testNode) {

@@ -183,7 +183,7 @@ type costTrial struct {
 }
 
 func newCostTrial(t *testing.T, scale int) *costTrial {
-	c := &costTrial{session: session{virtualCluster: &virtualCluster{t: t, secured: true}}}
+	c := &costTrial{virtualCluster: &virtualCluster{t: t, secured: true}}
 	c.start("n0", true)
 	c.at = c.leader()
 	admin := &testNode{AuthClient: pb.NewAuthClient(c.at.conn)}

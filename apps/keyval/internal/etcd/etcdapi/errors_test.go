@@ -161,7 +161,7 @@ func errorCases() []errorCase {
 		{"fsm.BeforeHistoryError", fromCommand | fromRequest, &fsm.BeforeHistoryError{Revision: 7, Time: time.Unix(1e9, 0)}},
 		{"fsm.BeforeHistoryError without a history", fromCommand | fromRequest, &fsm.BeforeHistoryError{}},
 		{"fsm.RestoredError", fromCommand | fromRequest, &fsm.RestoredError{}},
-		{"fsm.RestoredError from another cluster", fromCommand | fromRequest, &fsm.RestoredError{Restoration: fsm.Restoration{Foreign: true}}},
+		{"fsm.RestoredError from another cluster", fromCommand | fromRequest, &fsm.RestoredError{Foreign: true}},
 		{"fsm.ChangedError", fromCommand, &fsm.ChangedError{KeyList: keys}},
 		{"fsm.IncompleteError", fromCommand | fromRequest, &fsm.IncompleteError{KeyList: keys}},
 	}

@@ -108,7 +108,7 @@ func TestAddUpdateAndRemoveUnstartedMembers(t *testing.T) {
 func TestJoiningMemberIsListedAsAnnounced(t *testing.T) {
 	n, ctx := startNodes(t, 1)[0], t.Context()
 	want := must[*pb.MemberAddResponse](t)(n.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"http://b:1"}})).Member
-	must[any](t)(n.Join(ctx, node.JoinRequest{Peer: node.Peer{ID: "b", RaftAddr: "b:1"}, Incarnation: 7, Announce: true}))
+	must[any](t)(n.Join(ctx, node.JoinRequest{ID: "b", RaftAddr: "b:1", Incarnation: 7, Announce: true}))
 	got := must[*pb.MemberListResponse](t)(n.MemberList(ctx, &pb.MemberListRequest{})).Members
 	if len(got) != 2 || !slices.ContainsFunc(got, func(m *pb.Member) bool { return proto.Equal(m, want) }) {
 		t.Errorf("got %v, want the leader and %v", got, want)

@@ -23,8 +23,8 @@ func (n fakeNode) Status() node.Status {
 
 func (fakeNode) Cluster() node.Cluster {
 	return node.Cluster{Members: []node.Member{
-		{Peer: node.Peer{ID: "a"}},
-		{Peer: node.Peer{ID: "b"}, Unanswered: 4, SentBytes: 5, ReceivedBytes: 6},
+		{ID: "a"},
+		{ID: "b", Unanswered: 4, SentBytes: 5, ReceivedBytes: 6},
 	}}
 }
 

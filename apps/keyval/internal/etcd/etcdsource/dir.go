@@ -156,7 +156,7 @@ func (f *file) readKeys(ctx context.Context, w *wal, extras *etcddata.Extras) (*
 	}
 	d := &Dir{
 		Source: f, Contents: s, saved: s, log: w,
-		Info: etcddata.Info{Cluster: w.cluster, Term: w.last.term, Index: w.last.index, AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras},
+		Cluster: w.cluster, Term: w.last.term, Index: w.last.index, AccessRevision: f.number(bucketAuth, keyAuthRevision), Extras: extras,
 	}
 	if w.applied > d.Index { // a follower applies committed entries while it stores them
 		d.Term, d.Index = max(d.Term, f.number(bucketMeta, keyAppliedTerm)), w.applied

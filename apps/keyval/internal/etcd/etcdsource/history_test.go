@@ -56,7 +56,7 @@ func TestContradicts(t *testing.T) {
 	events := writes(t, "k", "a", "b", "c")
 	s := &saved{revision: 4, history: &history{oldest: 2, events: events[1:]}, checksum: events[2].after.hash(), leases: map[int64]int64{7: 60}}
 	log := &wal{first: 10, applied: 20, lastOfLeases: 19, lastOfAccess: 19, changes: []change{{index: 20, kind: changeNothing}}}
-	d := &Dir{Contents: s, saved: s, Info: etcddata.Info{Index: 20, AccessRevision: 4}, log: log}
+	d := &Dir{Contents: s, saved: s, Index: 20, AccessRevision: 4, log: log}
 	other := writes(t, "k", "a", "x")[1].after.hash()
 	for _, tt := range []struct {
 		name string

@@ -52,7 +52,7 @@ func (c Config) Survey(ctx context.Context) (_ []etcddata.Status, err error) {
 	}
 	all := make([]etcddata.Status, 1, len(list.GetMembers()))
 	for _, m := range list.GetMembers() {
-		st := etcddata.Status{Member: etcddata.Member{ID: m.GetID(), Name: m.GetName(), PeerURLs: m.GetPeerURLs(), Learner: m.GetIsLearner()}}
+		st := etcddata.Status{ID: m.GetID(), Name: m.GetName(), PeerURLs: m.GetPeerURLs(), Learner: m.GetIsLearner()}
 		if len(st.PeerURLs) == 0 {
 			return nil, fmt.Errorf("member %x has no peer URL", st.ID)
 		}

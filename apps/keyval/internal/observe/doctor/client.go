@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
@@ -65,9 +66,7 @@ func (cl *Client) get(ctx context.Context, base, path string) (*answer, error) {
 		return nil, err
 	}
 	if maySendCredentials(r.URL) {
-		for name, values := range cl.Header {
-			r.Header[name] = values
-		}
+		maps.Copy(r.Header, cl.Header)
 	}
 	got := &answer{sent: time.Now()}
 	resp, err := cl.Transport.RoundTrip(r)

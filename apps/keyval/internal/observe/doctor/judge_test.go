@@ -23,8 +23,8 @@ func healthy(n int) *Examination {
 			role, state, contact = "leader", "leader", 0
 		}
 		x.Members = append(x.Members, &Member{
-			Member: api.Member{ID: id, Role: role, HTTPAddr: id + ":1", RaftAddr: id + ":2", LastContactMS: &contact},
-			URL:    "http://" + id + ":1", clock: clock{true, -time.Millisecond, time.Millisecond},
+			ID: id, Role: role, HTTPAddr: id + ":1", RaftAddr: id + ":2", LastContactMS: &contact,
+			URL: "http://" + id + ":1", clock: clock{true, -time.Millisecond, time.Millisecond},
 			Status: &api.Status{
 				Node: api.Node{ID: id, State: state}, Leader: &api.Node{ID: "node0"}, CommitIndex: 50_000, AppliedIndex: 50_000,
 				Version: "v1", HeartbeatTimeoutMS: 1000, LogStore: "bolt", UptimeSeconds: 600, CaughtUp: true,
@@ -201,7 +201,7 @@ func faults() []fault {
 		{"not-ready", 3, func(x *Examination) { x.Members[0].Readiness = check("applied index 3 of 5", "caught_up") }, "applied index 3 of 5"},
 		{"not-ready", 5, func(x *Examination) {
 			silent(x.Members[1])
-			x.Members[1].Err = &client.Error{Problem: api.Problem{Status: 503, Detail: "this node is starting"}}
+			x.Members[1].Err = &client.Error{Status: 503, Detail: "this node is starting"}
 		}, "this node is starting"},
 		{"unheard", 5, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s"},
 		{"unheard", 3, func(x *Examination) { x.Members[1].LastContactMS = &long }, "for 5m0s: one more failure stops all writes"},

@@ -27,7 +27,7 @@ func TestRemedyForFullPrefix(t *testing.T) {
 
 // The findings name prefixes, and an archive, which is for strangers, does not.
 func TestPrefixesInFindingsButNotInArchive(t *testing.T) {
-	x := &Examination{Members: []*Member{{Member: api.Member{ID: "n0"}, Metrics: []byte("keyval_keys 1\nkeyval_prefix_keys{prefix=\"secret/\"} 1\n"), Status: &api.Status{Usage: &api.Usage{
+	x := &Examination{Members: []*Member{{ID: "n0", Metrics: []byte("keyval_keys 1\nkeyval_prefix_keys{prefix=\"secret/\"} 1\n"), Status: &api.Status{Usage: &api.Usage{
 		WarningDetails: []api.Warning{{Code: api.WarningQuota, Message: "50 % of the quota of 1GiB is used, and at this rate it is full in 5m0s", Remedy: "delete keys"}},
 		Prefixes:       []api.PrefixWarning{{Kind: api.PrefixCause, Prefix: "secret/a: b", Message: "grows"}, {Kind: api.PrefixFull, Prefix: "secret/c", Message: "is full"}},
 	}}}}}

@@ -30,9 +30,9 @@ func (fakeNode) Status() node.Status {
 
 func (fakeNode) Cluster() node.Cluster {
 	return node.Cluster{Members: []node.Member{
-		{Peer: node.Peer{ID: "n1"}, Role: node.RoleLeader, LastContact: time.Now(), LastIndex: 101},
-		{Peer: node.Peer{ID: "n2"}, Role: node.RoleVoter, LastContact: time.Now().Add(-time.Minute), LastIndex: 90, RoundTrip: time.Millisecond, Unanswered: 8},
-		{Peer: node.Peer{ID: `n"3`}, Role: node.RoleNonvoter, SilentSince: time.Now().Add(-time.Hour)},
+		{ID: "n1", Role: node.RoleLeader, LastContact: time.Now(), LastIndex: 101},
+		{ID: "n2", Role: node.RoleVoter, LastContact: time.Now().Add(-time.Minute), LastIndex: 90, RoundTrip: time.Millisecond, Unanswered: 8},
+		{ID: `n"3`, Role: node.RoleNonvoter, SilentSince: time.Now().Add(-time.Hour)},
 	}}
 }
 
@@ -45,7 +45,7 @@ func scrape(t *testing.T, m *Metrics) string {
 	h := m.Handler(Source{
 		Node: fakeNode{}, Version: "v1", Usage: func() *api.Usage { return &api.Usage{FreeBytes: &free} },
 		PublicPrefixes: true, Prefixes: func() (fsm.UsageReport, []api.PrefixWarning) {
-			parts := []fsm.PrefixUsage{{Prefix: "a\"/", Usage: fsm.Usage{Keys: 2, Bytes: 300}}, {Prefix: "key", IsKey: true}, {Prefix: "\xff/"}}
+			parts := []fsm.PrefixUsage{{Prefix: "a\"/", Keys: 2, Bytes: 300}, {Prefix: "key", IsKey: true}, {Prefix: "\xff/"}}
 			for i := range 100 {
 				parts = append(parts, fsm.PrefixUsage{Prefix: fmt.Sprint(i, "/"), Writes: float64(i)})
 			}

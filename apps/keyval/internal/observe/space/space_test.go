@@ -33,7 +33,7 @@ func (n fakeNode) Reserve() fsm.Reserve               { return fsm.Reserve{Share
 const mib = 1 << 20
 
 func part(prefix string, size int64, growth float64) fsm.PrefixUsage {
-	return fsm.PrefixUsage{Prefix: prefix, Usage: fsm.Usage{Bytes: size * mib}, Growth: growth * mib}
+	return fsm.PrefixUsage{Prefix: prefix, Bytes: size * mib, Growth: growth * mib}
 }
 
 func TestOutlook(t *testing.T) {

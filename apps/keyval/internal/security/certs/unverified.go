@@ -19,7 +19,7 @@ func Unverified(hosts ...string) (*tls.Config, error) {
 		MinVersion:         tls.VersionTLS13,
 		Certificates:       []tls.Certificate{pair},
 		ClientAuth:         tls.RequireAnyClientCert,
-		InsecureSkipVerify: true, // as above
+		InsecureSkipVerify: true,
 	}, err
 }
 
@@ -37,7 +37,7 @@ func OpenUnverifiedHTTPS(f HTTPSFiles, hosts ...string) (*HTTPS, error) {
 	h := &HTTPS{unverified: true}
 	h.current.Store(&httpsSettings{
 		serve: serving(pair, trust{}, f.MinVersion, suites),
-		dial:  &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true}, // as above
+		dial:  &tls.Config{MinVersion: tls.VersionTLS13, InsecureSkipVerify: true},
 	})
 	return h, nil
 }

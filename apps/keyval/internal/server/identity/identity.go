@@ -18,7 +18,6 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/rafttransport"
-	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 // Self holds who the node is, and its state from earlier runs.
@@ -37,7 +36,7 @@ type Self struct {
 // ForPorts returns what package ports needs to know of id.
 func (id *Self) ForPorts() ports.Identity {
 	p := ports.Identity{
-		Node:     nodecert.Node{Cluster: id.ClusterID, ID: id.NodeID, Incarnation: id.Incarnation},
+		Cluster: id.ClusterID, ID: id.NodeID, Incarnation: id.Incarnation,
 		Stateful: id.Stateful, Founding: id.Founding, Joining: id.Joining, Store: id.Store, Snapshots: id.Snapshots,
 	}
 	if id.Dir != nil {

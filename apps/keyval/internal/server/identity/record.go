@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/apps/keyval/internal/base/shellword"
-	"github.com/forkbikash/keyval/apps/keyval/internal/disk/datadir"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/membership"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/rejoin"
 	"github.com/forkbikash/keyval/core/tick"
@@ -92,8 +91,8 @@ func (m *Manager) currentRecord() (rejoin.Record, bool) {
 		return rejoin.Record{}, false
 	}
 	r := rejoin.Record{
-		Standing: datadir.Standing{ClusterID: m.self.ClusterID, NodeID: m.self.NodeID, Incarnation: m.self.Incarnation},
-		Link:     m.cfg.Link, ListenHTTP: m.cfg.HTTPBind, ListenRaft: m.cfg.Link.RaftBind,
+		ClusterID: m.self.ClusterID, NodeID: m.self.NodeID, Incarnation: m.self.Incarnation,
+		Link: m.cfg.Link, ListenHTTP: m.cfg.HTTPBind, ListenRaft: m.cfg.Link.RaftBind,
 	}
 	for _, member := range m.node.Cluster().Members {
 		if member.ID != m.self.NodeID {

@@ -133,7 +133,7 @@ func TestCompareOnce(t *testing.T) {
 		"newer":   answer("newer", "cluster", "1000"),
 		"older":   peer(t, says(http.StatusNotFound, "application/problem+json", "older", `{"code":"not_found"}`)),
 	} {
-		f.members = append(f.members, node.Member{Peer: node.Peer{ID: id, HTTPAddr: addr}})
+		f.members = append(f.members, node.Member{ID: id, HTTPAddr: addr})
 	}
 	compareOnce(t.Context(), f, quietClient())
 	want := map[uint64]uint64{64: 0xf00000000000000a, 65: 1}

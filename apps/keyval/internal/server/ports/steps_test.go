@@ -25,7 +25,6 @@ import (
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/rafttransport"
 	"github.com/forkbikash/keyval/storage/memstore"
-	"github.com/forkbikash/keyval/transport/nodecert"
 )
 
 // switchable is a transport that only records its encryption.
@@ -97,7 +96,7 @@ func (n *loneNode) start(founding bool) {
 		JoinToken: n.token, Transport: "tcp", Hosts: []string{"localhost"}, Peers: membership.New(log), Logger: log,
 	})
 	n.must(err)
-	id := Identity{Node: nodecert.Node{Cluster: "c", ID: "node0", Incarnation: 1}, Founding: founding, Stateful: !founding, Dir: n.dir, Store: n.store}
+	id := Identity{Cluster: "c", ID: "node0", Incarnation: 1, Founding: founding, Stateful: !founding, Dir: n.dir, Store: n.store}
 	n.must(n.Load(id, nil))
 	n.ConfigureServer(new(http.Server), connqueue.New(nil), nil)
 	n.must(n.EnsureCertificate(ctx, id))

@@ -56,8 +56,8 @@ func (t *Target) Risk(lastIndex, lastTerm uint64) string {
 func (t *Target) Apply(saveToken bool) (folder string, err error) {
 	old := t.request.Record
 	r := Record{
-		Standing: datadir.Standing{ClusterID: t.Leader.ClusterID, NodeID: cmp.Or(t.request.Dir.Marker().NodeID, old.NodeID), Rejoining: true},
-		Link:     old.Link,
+		ClusterID: t.Leader.ClusterID, NodeID: cmp.Or(t.request.Dir.Marker().NodeID, old.NodeID), Rejoining: true,
+		Link: old.Link,
 	}
 	for _, report := range t.reports {
 		if strings.HasPrefix(report.At, membership.RaftScheme) {

@@ -17,7 +17,7 @@ import (
 type calls = []porcupine.Operation
 
 var (
-	get      = model.EtcdRequest{Type: model.Range, Range: &model.RangeRequest{RangeOptions: model.RangeOptions{Start: "a"}}}
+	get      = model.EtcdRequest{Type: model.Range, Range: &model.RangeRequest{Start: "a"}}
 	timedOut = model.MaybeEtcdResponse{Error: "timeout"}
 )
 

@@ -72,6 +72,6 @@ func (c *cluster) withBucket(spec corev1.PodSpec) corev1.PodSpec {
 	}
 	one.VolumeMounts = append(one.VolumeMounts, corev1.VolumeMount{Name: "bucket", MountPath: "/bucket"})
 	claim := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "bucket"}
-	spec.Volumes = append(spec.Volumes, corev1.Volume{Name: "bucket", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: claim}})
+	spec.Volumes = append(spec.Volumes, corev1.Volume{Name: "bucket", PersistentVolumeClaim: claim})
 	return spec
 }

@@ -44,7 +44,7 @@ type kubelet struct {
 func startKubelet(cp *controlPlane) {
 	t := cp.c.t
 	k := &kubelet{controlPlane: cp, containers: map[string]*pod{}, claims: map[string]types.UID{}}
-	node := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: machine}}
+	node := corev1.Node{Name: machine}
 	node.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: gateway}}
 	if err := errors.Join(k.serve(), k.call(http.MethodPost, "/api/v1/nodes", node, nil)); err != nil {
 		t.Fatal(err)
@@ -205,7 +205,7 @@ func (k *kubelet) bind(o *corev1.Pod) error {
 	if node.Spec.Unschedulable {
 		return errors.New("the machine is cordoned")
 	}
-	binding := corev1.Binding{ObjectMeta: metav1.ObjectMeta{Name: o.Name, UID: o.UID}, Target: corev1.ObjectReference{Name: machine}}
+	binding := corev1.Binding{Name: o.Name, UID: o.UID, Target: corev1.ObjectReference{Name: machine}}
 	return k.call(http.MethodPost, objects+"pods/"+o.Name+"/binding", binding, nil)
 }
 

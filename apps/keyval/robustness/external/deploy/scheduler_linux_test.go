@@ -11,7 +11,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/forkbikash/keyval/apps/keyval/robustness/internal/harness"
 )
@@ -30,7 +29,7 @@ func TestControllersKeepPodsApart(t *testing.T) {
 	}
 
 	addMachine := func(name string) {
-		node := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}}
+		node := corev1.Node{Name: name, Labels: map[string]string{corev1.LabelHostname: name}}
 		node.Status.Capacity = corev1.ResourceList{"cpu": resource.MustParse("8"), "memory": resource.MustParse("32Gi"), "pods": resource.MustParse("110")}
 		if err := r.plane.call(http.MethodPost, "/api/v1/nodes", node, nil); err != nil {
 			t.Fatal(err)
@@ -51,7 +50,7 @@ func TestControllersKeepPodsApart(t *testing.T) {
 	}
 	replace := func(name string) {
 		r.must("kubectl delete pod " + name + " --force --ignore-not-found")
-		pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: template.Labels}, Spec: template.Spec}
+		pod := corev1.Pod{Name: name, Labels: template.Labels, Spec: template.Spec}
 		harness.Await(t, "the service account", func() error { return r.plane.call(http.MethodPost, pods, pod, nil) })
 	}
 	names := []string{"keyval-0", "keyval-1", "keyval-2"}

@@ -60,7 +60,7 @@ func newPodList() runtime.Object { return new(example.PodList) }
 
 // podNamed returns a pod that is not stored yet.
 func podNamed(namespace, name string) *example.Pod {
-	return &example.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name, UID: types.UID(name)}}
+	return &example.Pod{Namespace: namespace, Name: name, UID: types.UID(name)}
 }
 
 func keyOf(pod runtime.Object) (string, error) { return storage.NamespaceKeyFunc(pods+"/", pod) }

@@ -86,7 +86,7 @@ func (c *kubeadmCluster) createConfigMap(name string) {
 }
 
 func newConfigMap(name string, data []byte) *corev1.ConfigMap {
-	return &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}, BinaryData: map[string][]byte{"data": data}}
+	return &corev1.ConfigMap{Name: name, BinaryData: map[string][]byte{"data": data}}
 }
 
 // fingerprint identifies one version of a ConfigMap, with its contents.

@@ -166,8 +166,8 @@ func (s *store) isolate(w *writers, node int) {
 func newNode() *corev1.Node {
 	room := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("10000")}
 	return &corev1.Node{
-		ObjectMeta: metav1.ObjectMeta{Name: "node"},
-		Status:     corev1.NodeStatus{Capacity: room, Allocatable: room},
+		Name:   "node",
+		Status: corev1.NodeStatus{Capacity: room, Allocatable: room},
 	}
 }
 

@@ -148,7 +148,7 @@ func (m *machine) init() {
 	m.awaitProbes()
 	m.startAPIServer()
 	phases("upload-config kubeadm") // also grants the client its rights
-	ensure(p, p.CoreV1().ServiceAccounts(metav1.NamespaceSystem).Create, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}})
+	ensure(p, p.CoreV1().ServiceAccounts(metav1.NamespaceSystem).Create, &corev1.ServiceAccount{Name: "default"})
 	m.register()
 	phases("upload-config kubelet", "bootstrap-token")
 }
@@ -157,7 +157,7 @@ func (m *machine) init() {
 func (m *machine) join(first *machine) {
 	m.p.t.Helper()
 	m.configure()
-	for _, name := range strings.Fields("admin.conf pki/ca.crt pki/ca.key pki/sa.pub pki/sa.key pki/front-proxy-ca.crt pki/front-proxy-ca.key pki/etcd/ca.crt pki/etcd/ca.key") {
+	for name := range strings.FieldsSeq("admin.conf pki/ca.crt pki/ca.key pki/sa.pub pki/sa.key pki/front-proxy-ca.crt pki/front-proxy-ca.key pki/etcd/ca.crt pki/etcd/ca.key") {
 		m.write("etc/kubernetes/"+name, first.read("etc/kubernetes/"+name))
 	}
 	m.wait(m.kubeadm("join phase control-plane-prepare certs --config /join.yaml"))
@@ -282,7 +282,7 @@ func (m *machine) restConfig(host, ca, client string) *rest.Config {
 	const pki = "etc/kubernetes/pki/"
 	return &rest.Config{
 		Host: host, Dial: m.dial, QPS: -1, Proxy: http.ProxyURL(nil),
-		ContentConfig:   rest.ContentConfig{ContentType: "application/vnd.kubernetes.protobuf"},
-		TLSClientConfig: rest.TLSClientConfig{CAData: m.read(pki + ca), CertData: m.read(pki + client + ".crt"), KeyData: m.read(pki + client + ".key")},
+		ContentType: "application/vnd.kubernetes.protobuf",
+		CAData:      m.read(pki + ca), CertData: m.read(pki + client + ".crt"), KeyData: m.read(pki + client + ".key"),
 	}
 }

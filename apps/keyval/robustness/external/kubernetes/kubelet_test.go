@@ -147,19 +147,16 @@ func (m *machine) awaitProbes() {
 func (m *machine) register() {
 	p := m.p
 	p.t.Helper()
-	ensure(p, p.CoreV1().Nodes().Create, &corev1.Node{ObjectMeta: metav1.ObjectMeta{
-		Name: m.name, Annotations: map[string]string{"kubeadm.alpha.kubernetes.io/cri-socket": "unix:///none"},
-	}})
+	ensure(p, p.CoreV1().Nodes().Create, &corev1.Node{
+		Name: m.name, Annotations: map[string]string{"kubeadm.alpha.kubernetes.io/cri-socket": "unix:///none"}})
 	for component, annotations := range map[string]map[string]string{
 		"etcd":           {"kubeadm.kubernetes.io/etcd.advertise-client-urls": "https://" + m.ip + ":2379"},
 		"kube-apiserver": {"kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint": m.ip + ":6443"},
 	} {
 		ensure(p, p.CoreV1().Pods(metav1.NamespaceSystem).Create, &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{
-				Name: component + "-" + m.name, Annotations: annotations,
-				Labels: map[string]string{"component": component, "tier": "control-plane"},
-			},
-			Spec: corev1.PodSpec{NodeName: m.name, Containers: []corev1.Container{{Name: component, Image: "none"}}},
+			Name: component + "-" + m.name, Annotations: annotations,
+			Labels: map[string]string{"component": component, "tier": "control-plane"},
+			Spec:   corev1.PodSpec{NodeName: m.name, Containers: []corev1.Container{{Name: component, Image: "none"}}},
 		})
 	}
 }

@@ -179,7 +179,7 @@ func deleteObject[T any](w *writers, client objectClient[T], name string) bool {
 func (w *writers) writeConfigMap(name string, keep bool) {
 	client := w.CoreV1().ConfigMaps(namespace)
 	ok, deletable := createObject(w, client, &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Name: name}, Data: map[string]string{"value": "created"},
+		Name: name, Data: map[string]string{"value": "created"},
 	})
 	if !ok {
 		return
@@ -218,7 +218,7 @@ func (w *writers) writeDeployment(name string, keep bool) {
 func newDeployment(name string, replicas int32, image string) *appsv1.Deployment {
 	labels := map[string]string{"app": name}
 	return &appsv1.Deployment{
-		ObjectMeta: metav1.ObjectMeta{Name: name},
+		Name: name,
 		Spec: appsv1.DeploymentSpec{
 			Replicas: &replicas,
 			Selector: &metav1.LabelSelector{MatchLabels: labels},

@@ -111,7 +111,7 @@ func startRunaway(t *testing.T, bin string, endpoints []string) *runaway {
 		})
 	}
 	r.await("the node's lease", func(ctx context.Context) error {
-		_, err := r.CoordinationV1().Leases("kube-node-lease").Create(ctx, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: "node"}}, metav1.CreateOptions{})
+		_, err := r.CoordinationV1().Leases("kube-node-lease").Create(ctx, &coordinationv1.Lease{Name: "node"}, metav1.CreateOptions{})
 		return err
 	})
 	r.await("the first report", func(context.Context) error { return r.createReport("first") })
