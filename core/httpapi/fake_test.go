@@ -47,6 +47,7 @@ type fakeNode struct {
 	barriers     []node.ReadOptions
 	barrier      func(ctx context.Context, o node.ReadOptions) (time.Duration, error)
 	readIndexErr error
+	heldByDisk   bool
 
 	propose func(ctx context.Context) (fsm.Result, error)
 	join    func(ctx context.Context, r node.JoinRequest) (node.JoinResult, error)
@@ -95,6 +96,8 @@ func (f *fakeNode) ReadBarrier(ctx context.Context, o node.ReadOptions) (time.Du
 	}
 	return 0, nil
 }
+
+func (f *fakeNode) HeldByDisk() bool { return f.heldByDisk }
 
 func (f *fakeNode) ReadIndex(context.Context) (uint64, error) { return 41, f.readIndexErr }
 

@@ -178,7 +178,7 @@ func New(n Node, s *service.Service, o Options) *Handler {
 	h.chunks = h.service.Watches().NewChunks(appendEvent)
 	h.memory = newMemory(s.Budget())
 	h.streams = opstream.NewServer(opstream.Config{
-		Node: batchNode{n, h}, ReadBarrier: h.service.Link().ReadBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
+		Node: batchNode{n, h}, ReadBarrier: h.batchBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
 		MaxBody: h.maxBody, Memory: h.memory.Free, Congested: n.Congested,
 	})
 	h.revisions = newKeptRevisions(n)

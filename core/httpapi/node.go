@@ -22,6 +22,7 @@ type Node interface {
 	Lease(id uint64) (l node.Lease, keys []string, err error)
 	Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error)
 	Congested() bool
+	HeldByDisk() bool
 	ReadIndex(ctx context.Context) (uint64, error)
 	ReadIndexFor(ctx context.Context, follower string, term uint64) (uint64, error)
 

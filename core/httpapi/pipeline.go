@@ -262,11 +262,17 @@ func read[A any](
 	}
 }
 
+// needsLeader reports whether only the leader can serve a read. A follower with a very slow disk is ready, so
+// it must not refuse the reads that a load balancer sends it.
+func (h *Handler) needsLeader(o node.ReadOptions) bool {
+	return service.NeedsLeader(o) || o.Consistency == node.ReadLinearizable && h.node.HeldByDisk()
+}
+
 // awaitRead waits until this node's state satisfies o. If here is false, the read was forwarded or
 // referred to the leader instead.
 func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (age time.Duration, here bool, err error) {
 	switch {
-	case service.NeedsLeader(o):
+	case h.needsLeader(o):
 		c := leaderCall{timeout: h.opts.RequestTimeout, referable: true}
 		err = h.onLeader(w, withLevel(r, o.Consistency), c, func(ctx context.Context) error {
 			_, err := h.service.ReadBarrier(ctx, o)

@@ -444,6 +444,29 @@ func TestClientDefaultLevel(t *testing.T) {
 	}
 }
 
+func TestFollowerWithSlowDiskForwardsLinearizableReads(t *testing.T) {
+	for _, c := range []struct {
+		slow        bool
+		level, want string
+	}{
+		{true, "linearizable", "the leader's"},
+		{true, "stale", "its own"},
+		{false, "linearizable", "its own"},
+	} {
+		leader, follower := withKeys(map[string]string{"a": "the leader's"}), newFake("follower")
+		follower.keys, follower.heldByDisk = withKeys(map[string]string{"a": "its own"}).keys, c.slow
+		follower.follow(at(leader.id, serve(t, leader, testOptions{})))
+		h, target, accept := newHandler(follower, testOptions{}), "/key/a?consistency="+c.level, "Accept: "+api.TypeBytes
+		if got := send(h, "GET", target, accept, "").Body.String(); got != c.want {
+			t.Errorf("%+v: a request got %q", c, got)
+		}
+		read := mux.Operation{Method: "GET", Target: target, Fields: mux.Fields("\n" + accept)}
+		if r, err := openStream(t, serveHandler(t, h)).Do(t.Context(), &read, time.Time{}); err != nil || string(r.Body) != c.want {
+			t.Errorf("%+v: an operation got %q, %v", c, r.Body, err)
+		}
+	}
+}
+
 type leaderless struct{ Node }
 
 func (leaderless) Leader() (node.Peer, bool) { return node.Peer{}, false }

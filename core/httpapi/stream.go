@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/internal/inorder"
 	"github.com/forkbikash/keyval/core/leaderlink"
+	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/service"
 )
 
@@ -119,6 +120,14 @@ func (s operations) Order(ctx context.Context, commands []*commandpb.Command) (_
 		return ctx, func() {}
 	}
 	return s.h.service.OrderBatch(ctx, commands)
+}
+
+// batchBarrier is the barrier of a batch of reads. After an error, each is served like a request.
+func (h *Handler) batchBarrier(ctx context.Context, o node.ReadOptions) (age time.Duration, err error) {
+	if h.needsLeader(o) {
+		return 0, node.ErrTooStale
+	}
+	return h.service.Link().ReadBarrier(ctx, o)
 }
 
 // batchNode is the node as package opstream sees it: its batches are proposed through the service.

@@ -12,8 +12,8 @@ import (
 )
 
 // While a node's disk hangs, Raft cannot save a new term, so it does not learn who leads, and the node's
-// state does not advance. The node still forwards writes and lease renewals, and sends clients that wait
-// for its state to other nodes.
+// state does not advance. The node still forwards writes, lease renewals and reads over HTTP, and sends other
+// clients that wait for its state to other nodes.
 
 // stalledAfter is how long a write may hang before clients stop waiting for changes. It outlasts an
 // ordinary hiccup, because all of them then reconnect.
@@ -29,6 +29,10 @@ func (n *Node) CheckStalled() error {
 	}
 	return n.checkHalted()
 }
+
+// HeldByDisk reports whether this node's disk is so slow that a linearizable read may be refused, since a
+// write can take two syncs. The leader can serve the read instead.
+func (n *Node) HeldByDisk() bool { return n.waitsForDisk(hungAfter / 2) }
 
 // waitsForDisk reports whether a write is pending, and it or the previous one has taken the given time.
 func (n *Node) waitsForDisk(least time.Duration) bool {

@@ -23,6 +23,9 @@ func TestHungNodeRefusesReads(t *testing.T) {
 				setSync(time.Hour, nodes[i])
 				defer net.writeEverywhere(nodes)()
 				time.Sleep(2 * time.Second)
+				if held, healthy := nodes[i].HeldByDisk(), nodes[1].HeldByDisk(); !held || healthy {
+					t.Errorf("HeldByDisk is %t, and %t for a healthy node", held, healthy)
+				}
 				_, err := nodes[i].read(t, 2*time.Second, ReadOptions{Consistency: ReadLinearizable, AskLeader: net.readIndexOf(nodes)})
 				if !errors.Is(err, ErrTooStale) || !strings.Contains(err.Error(), "disk") {
 					t.Errorf("got %v, want %v because of the disk", err, ErrTooStale)
