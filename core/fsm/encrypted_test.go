@@ -129,6 +129,7 @@ func TestCompactedRewriteCanBeWatched(t *testing.T) {
 	both := command.Write(command.Put([]byte("a"), nil), encrypt.GetWrite().GetMutations()[0])
 	for rewrite, want := range map[*pb.Command]bool{encrypt: true, both: false} {
 		v := (&versioned{New(), t, newest}).must(put("a", ""), put(secretKey, "hunter2"), rewrite).compactAsEtcd()
+		v.State = restored(t, v.State)
 		events, _, err := v.Events(Range{}, Position{Revision: 2}, 0)
 		if !want {
 			if err == nil {

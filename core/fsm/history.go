@@ -52,7 +52,7 @@ type history struct {
 	// not part of the replicated state.
 	asEtcd uint64
 	// rewrite is the only change of the revision oldest, if [State.forgetUnencrypted] has discarded that. It
-	// can still be watched. It is not part of the replicated state either.
+	// can still be watched. The result of no command depends on it.
 	rewrite record
 	// Sums before floor.
 	bytesBefore, sumBefore uint64
@@ -74,6 +74,13 @@ func (h *history) watchable() uint64 {
 		return h.oldest - 1
 	}
 	return h.earliest()
+}
+
+func (h *history) rewrittenKey() []byte {
+	if h.rewrite.empty() {
+		return nil
+	}
+	return bytesOf(h.rewrite.key())
 }
 
 func (h *history) change(n uint64) *change {

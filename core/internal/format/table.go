@@ -180,4 +180,6 @@ var snapshotRows = []row{
 	{11, refuse, "Header", "lease_term ended_generation"},
 	{11, refuse, "Lease", "inherited_ms elapsed_ms"},
 	{11, refuse, "Restore", "access"},
+
+	{13, refuse, "Header", "encrypted_key"},
 }
