@@ -15,7 +15,7 @@ func main() {
 	kv := must(NewClientWithResponses(os.Args[1]))
 
 	lease := must(kv.GrantLeaseWithResponse(ctx, nil, LeaseRequest{Ttl: 3600})).JSON200
-	put := must(kv.PutKeyWithBodyWithResponse(ctx, "config/pool", &PutKeyParams{Lease: &lease.Id}, "application/octet-stream", strings.NewReader("40")))
+	put := must(kv.PutKeyWithBodyWithResponse(ctx, "config/pool", &PutKeyParams{LeaseID: &lease.Id}, "application/octet-stream", strings.NewReader("40")))
 	var revision int64 = put.JSON200.Revision
 	fmt.Println("put at", revision)
 
@@ -31,7 +31,7 @@ func main() {
 	for _, item := range must(kv.ListKeysWithResponse(ctx, &ListKeysParams{Prefix: new("config/")})).JSON200.Items {
 		fmt.Println("listed", item.Key, *item.Value)
 	}
-	fmt.Println("leader", must(kv.GetStatusWithResponse(ctx)).JSON200.Node.State == NodeStateLeader)
+	fmt.Println("leader", *must(kv.GetStatusWithResponse(ctx)).JSON200.Node.State == NodeStateLeader)
 	fmt.Println("missing", must(kv.GetKeyWithResponse(ctx, "missing", nil)).ApplicationproblemJSON404.Code)
 }
 
