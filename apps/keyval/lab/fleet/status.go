@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
 // status is a node's own view.
@@ -114,7 +115,11 @@ func (n *Node) ask(ctx context.Context, method, path, request string, response a
 	r.Close = true
 	transport := n.Access.Transport
 	if transport == nil {
-		transport = &http.Transport{TLSClientConfig: n.Access.TLS.Clone()}
+		trust := n.Access.TLS.Clone()
+		if token, err := pinned.Parse(n.Access.Token); err == nil && trust == nil && token.Authority != "" {
+			trust = token.TLS() // as in the client, a token names the cluster's own CA
+		}
+		transport = &http.Transport{TLSClientConfig: trust}
 	}
 	resp, err := (&http.Client{Transport: transport, Timeout: cmp.Or(n.Access.Timeout, askTimeout)}).Do(r)
 	if err != nil {
