@@ -63,7 +63,7 @@ func needBrowser(t *testing.T) {
 	profiles.Store(t.Name(), created.BrowserContextID)
 	t.Cleanup(func() {
 		profiles.Delete(t.Name())
-		if _, err := cdp.Call(browser, b, target.DisposeBrowserContext, target.DisposeBrowserContextParams{BrowserContextID: created.BrowserContextID}); err != nil {
+		if _, err := cdp.Call(browser, b, target.DisposeBrowserContext, target.DisposeBrowserContextParams(created)); err != nil {
 			t.Error(err)
 		}
 	})
