@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/forkbikash/keyval/client"
 )
@@ -25,9 +27,14 @@ type turns struct {
 type turn struct {
 	taken   chan struct{} // holds a value while a caller has the turn
 	callers int           // that one, and those that wait
+	ended   atomic.Uint64 // counts the turns
 }
 
-// take waits for the key's turn, and returns the function that ends it.
+// longestTurn is how long callers wait for one turn to end. During an outage, each would otherwise wait for the
+// timeouts of all that came before it.
+const longestTurn = time.Second
+
+// take waits for the key's turn, or until one takes too long, and returns the function that ends it.
 func (ts *turns) take(ctx context.Context, key clientKey) (end func(), err error) {
 	ts.mu.Lock()
 	if ts.keys == nil {
@@ -47,11 +54,18 @@ func (ts *turns) take(ctx context.Context, key clientKey) (end func(), err error
 			delete(ts.keys, key)
 		}
 	}
-	select {
-	case t.taken <- struct{}{}:
-		return func() { <-t.taken; leave() }, nil
-	case <-ctx.Done():
-		leave()
-		return nil, fmt.Errorf("%w: %w", client.ErrUnavailable, ctx.Err())
+	for {
+		ended := t.ended.Load()
+		select {
+		case t.taken <- struct{}{}:
+			return func() { t.ended.Add(1); <-t.taken; leave() }, nil
+		case <-time.After(longestTurn):
+			if t.ended.Load() == ended {
+				return leave, nil
+			}
+		case <-ctx.Done():
+			leave()
+			return nil, fmt.Errorf("%w: %w", client.ErrUnavailable, ctx.Err())
+		}
 	}
 }

@@ -163,7 +163,7 @@ func TestUpdatesOfOneClientTakeTurns(t *testing.T) {
 		update := func(ctx context.Context, key string) error {
 			_, err := recipes.Update(ctx, c, key, func(old []byte, _ bool) ([]byte, error) {
 				attempts.Add(1)
-				time.Sleep(time.Second)
+				time.Sleep(400 * time.Millisecond)
 				return append(old, '+'), nil
 			})
 			return err
@@ -177,7 +177,7 @@ func TestUpdatesOfOneClientTakeTurns(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		soon, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+		soon, cancel := context.WithTimeout(t.Context(), 600*time.Millisecond)
 		defer cancel()
 		if err := update(soon, "other"); err != nil {
 			t.Errorf("another key: %v", err)
@@ -188,6 +188,26 @@ func TestUpdatesOfOneClientTakeTurns(t *testing.T) {
 		writers.Wait()
 		if wantValue(t, c, "++++++++++"); attempts.Load() != 11 {
 			t.Errorf("11 updates took %d attempts", attempts.Load())
+		}
+	})
+}
+
+// During an outage, a turn takes as long as the client's timeout.
+func TestSlowUpdatesDoNotWaitForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := connect(t, fake.New())
+		began := time.Now()
+		var writers sync.WaitGroup
+		for range 10 {
+			writers.Go(func() {
+				_, _ = recipes.Update(t.Context(), c, "k", func([]byte, bool) ([]byte, error) {
+					time.Sleep(30 * time.Second)
+					return nil, client.ErrUnavailable
+				})
+			})
+		}
+		if writers.Wait(); time.Since(began) > 32*time.Second {
+			t.Errorf("the last update failed after %v, want about 30s", time.Since(began))
 		}
 	})
 }
