@@ -3,16 +3,15 @@ package client
 import (
 	"context"
 	"fmt"
-	"strings"
+	"slices"
 	"sync"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 // A caller that gives up on a write may then write a newer value, while the node sends the first write to the
 // next leader. A node does not do that once the write's connection is closed. But a stream stays open for its
 // other callers, so later writes to the same key wait until the node has answered, or the stream has ended.
-
-// anyKey stands for the keys of a write that is not a put or a deletion of one key.
-const anyKey = ""
 
 // unanswered is an attempt that was left on a stream.
 type unanswered struct {
@@ -20,76 +19,91 @@ type unanswered struct {
 	done <-chan struct{} // see [mux.PendingError]
 }
 
-// abandonedWrites are the attempts of failed writes that nodes may still serve.
+// abandonedWrites are the attempts of failed writes that nodes may still serve. Each has a channel, which is
+// closed when it has ended.
 type abandonedWrites struct {
-	mu sync.Mutex
-	// Each channel is closed once an attempt and all earlier ones of its kind have ended.
-	byKey map[string]chan struct{}
-	all   chan struct{}
+	mu     sync.Mutex
+	keys   map[string][]chan struct{}
+	ranges map[chan struct{}][]Range // other than single keys
 }
 
-// changedKey returns the path of the key that a write changes, or anyKey.
-func (c *call) changedKey() string {
-	if path, _, _ := strings.Cut(c.path, "?"); strings.HasPrefix(path, "/key/") {
-		return path
-	}
-	return anyKey
-}
-
-// add makes later writes to key wait for done, and then calls ended.
-func (a *abandonedWrites) add(key string, done <-chan struct{}, ended func()) {
+// add makes later writes to the changed keys wait until end is called.
+func (a *abandonedWrites) add(changes []Range) (end func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.byKey == nil {
-		a.byKey = map[string]chan struct{}{}
+	if a.keys == nil {
+		a.keys, a.ranges = map[string][]chan struct{}{}, map[chan struct{}][]Range{}
 	}
-	beforeOfKey, beforeOfAll := a.byKey[key], a.all
-	ofKey, ofAll := make(chan struct{}), make(chan struct{})
-	a.byKey[key], a.all = ofKey, ofAll
-	go func() {
-		<-done
-		ended()
-		closeAfter(ofKey, beforeOfKey)
-		closeAfter(ofAll, beforeOfAll)
+	ended := make(chan struct{})
+	for _, r := range changes {
+		if r.kind == oneKey {
+			a.keys[r.from] = append(a.keys[r.from], ended)
+		} else {
+			a.ranges[ended] = append(a.ranges[ended], r)
+		}
+	}
+	return func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if a.byKey[key] == ofKey {
-			delete(a.byKey, key)
+		for _, r := range changes {
+			if a.keys[r.from] = slices.DeleteFunc(a.keys[r.from], func(c chan struct{}) bool { return c == ended }); len(a.keys[r.from]) == 0 {
+				delete(a.keys, r.from)
+			}
 		}
-		if a.all == ofAll {
-			a.all = nil
-		}
-	}()
-}
-
-func closeAfter(c, earlier chan struct{}) {
-	if earlier != nil {
-		<-earlier
+		delete(a.ranges, ended)
+		close(ended)
 	}
-	close(c)
 }
 
-// before returns what a write to key must wait for. Either may be nil.
-func (a *abandonedWrites) before(key string) [2]chan struct{} {
+// before returns what a write must wait for.
+func (a *abandonedWrites) before(changes []Range) (earlier []chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if key == anyKey {
-		return [2]chan struct{}{a.all}
+	for _, r := range changes {
+		for ended, ranges := range a.ranges {
+			if slices.ContainsFunc(ranges, r.Overlaps) {
+				earlier = append(earlier, ended)
+			}
+		}
+		if r.kind == oneKey {
+			earlier = append(earlier, a.keys[r.from]...)
+			continue
+		}
+		for key, attempts := range a.keys {
+			if r.Overlaps(Key(key)) {
+				earlier = append(earlier, attempts...)
+			}
+		}
 	}
-	return [2]chan struct{}{a.byKey[key], a.byKey[anyKey]}
+	return earlier
+}
+
+// appendChanges appends the keys that a transaction may change.
+func appendChanges(changes []Range, t *api.TxnRequest) []Range {
+	for _, branch := range [...][]api.Operation{t.Success, t.Failure} {
+		for i := range branch {
+			switch o := &branch[i]; {
+			case o.Op == api.OpPut, o.Op == api.OpDelete:
+				changes = append(changes, Key(o.Key))
+			case o.Op == api.OpDeleteRange && o.Prefix != "":
+				changes = append(changes, Prefix(o.Prefix))
+			case o.Op == api.OpDeleteRange:
+				changes = append(changes, Between(o.Key, o.To))
+			case o.Txn != nil:
+				changes = appendChanges(changes, o.Txn)
+			}
+		}
+	}
+	return changes
 }
 
 // doInOrder is [Client.doOnce] for a write that no abandoned one must replace.
 func (c *Client) doInOrder(ctx context.Context, r *call) (response, error) {
-	key := r.changedKey()
-	if earlier := c.abandoned.before(key); earlier != [2]chan struct{}{} {
+	if earlier := c.abandoned.before(r.changes); len(earlier) > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.timeout+r.extraTime)
 		defer cancel()
 		for _, ended := range earlier {
-			if ended == nil {
-				continue
-			}
 			select {
 			case <-ended:
 			case <-ctx.Done():
@@ -101,7 +115,12 @@ func (c *Client) doInOrder(ctx context.Context, r *call) (response, error) {
 	if err != nil { // after a success, the cluster refuses the other attempts
 		for _, u := range r.unanswered {
 			c.join(u.at, &u.at.callers, callSilence) // so that a frozen node's stream is ended
-			c.abandoned.add(key, u.done, u.at.callers.leave)
+			end := c.abandoned.add(r.changes)
+			go func() {
+				<-u.done
+				u.at.callers.leave()
+				end()
+			}()
 		}
 	}
 	return a, err

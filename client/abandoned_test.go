@@ -152,28 +152,41 @@ func TestDeadlineEndsOnlyItsOwnCall(t *testing.T) {
 
 func TestWriteWaitsForAnAbandonedOne(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, next string // a key, or txn
-		want        time.Duration
+		first, next string // how it writes, and its key or prefix
+		waits       bool
 	}{
-		"the same key":        {"a", "a", time.Second},
-		"another key":         {"a", "b", 20 * time.Millisecond},
-		"after a transaction": {"txn", "a", time.Second},
-		"a transaction":       {"a", "txn", 2 * time.Second}, // it takes one itself
+		"the same key":            {"put a", "put a", true},
+		"another key":             {"put a", "put b", false},
+		"after a transaction":     {"txn a", "put a", true},
+		"a transaction":           {"put a", "txn a", true},
+		"unrelated transactions":  {"txn a", "txn b", false},
+		"a range":                 {"put ab", "range a", true},
+		"another range":           {"put ab", "range b", false},
+		"after a nested range":    {"nested a", "put ab", true},
+		"beside a nested range":   {"nested a", "put b", false},
+		"after the range of keys": {"range a", "range ab", true},
 	} {
 		onStream(t, func(t *testing.T, kv *client.Client, _ *slowNode) {
-			write := func(key, delay string) func(context.Context) error {
-				if key != "txn" {
-					return putting(kv, key, delay)
-				}
-				return func(ctx context.Context) error {
-					_, err := kv.Txn().Then(client.OpPut("a", nil)).Commit(ctx)
+			write := func(what string) func(context.Context) error { // it takes a second
+				return func(ctx context.Context) (err error) {
+					switch how, key, _ := strings.Cut(what, " "); how {
+					case "put":
+						_, err = kv.Put(ctx, key, nil)
+					case "txn":
+						_, err = kv.Txn().Else(client.OpDelete(key)).Commit(ctx)
+					case "range":
+						_, err = kv.DeleteRange(ctx, client.Prefix(key))
+					case "nested":
+						nested := &api.TxnRequest{Success: []api.Operation{client.OpDeleteRange(client.Prefix(key))}}
+						_, err = kv.Txn().Then(api.Operation{Op: api.OpTxn, Txn: nested}).Commit(ctx)
+					}
 					return err
 				}
 			}
 			began := time.Now()
-			_ = giveUp(t, write(c.first, "1s"))
-			if err := write(c.next, "0s")(t.Context()); err != nil || time.Since(began) != c.want {
-				t.Errorf("%s: got %v after %v, want success after %v", name, err, time.Since(began), c.want)
+			_ = giveUp(t, write(c.first))
+			if err := write(c.next)(t.Context()); err != nil || time.Since(began) >= 2*time.Second != c.waits {
+				t.Errorf("%s: got %v after %v, want success, and that it waits: %t", name, err, time.Since(began), c.waits)
 			}
 		})
 	}

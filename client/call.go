@@ -31,6 +31,7 @@ type call struct {
 	after      string      // how many writes with such a key the cluster had answered before the first attempt
 	message    string      // percent-encoded
 	body       []byte
+	changes    []Range       // the keys that it may change
 	dryRun     bool          // it only reads, although it is a POST
 	idempotent bool          // serving it twice has the same effect as serving it once
 	revokes    bool          // it may revoke the caller's credential, so a retry could not learn its outcome

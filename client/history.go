@@ -124,7 +124,7 @@ func (c *Client) revert(ctx context.Context, r Range, request api.RevertRequest,
 	if err != nil {
 		return done, fmt.Errorf("keyval: the time is not valid: %w", err)
 	}
-	revert := &call{method: http.MethodPost, path: "/revert?" + query, body: body, bound: bound, dryRun: request.DryRun}
+	revert := &call{method: http.MethodPost, path: "/revert?" + query, body: body, bound: bound, dryRun: request.DryRun, changes: []Range{r}}
 	if request.DryRun {
 		err = c.doJSON(ctx, revert, &done)
 	} else {

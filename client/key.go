@@ -65,7 +65,7 @@ func writeKey[O PutOption](ctx context.Context, c *Client, method, key string, v
 	if err != nil {
 		return Written{}, err
 	}
-	r := &call{method: method, path: path, body: value}
+	r := &call{method: method, path: path, body: value, changes: []Range{Key(key)}}
 	for _, o := range options {
 		o.apply(r)
 	}
@@ -77,7 +77,7 @@ func (c *Client) DeleteRange(ctx context.Context, r Range) (Written, error) {
 	if err := r.checkDelete(); err != nil {
 		return Written{}, err
 	}
-	del := &call{method: http.MethodDelete, path: "/keys?" + r.writeQuery()}
+	del := &call{method: http.MethodDelete, path: "/keys?" + r.writeQuery(), changes: []Range{r}}
 	return c.write(ctx, del.withMessage(ctx))
 }
 
