@@ -52,6 +52,9 @@ func (c *Config) refusal(s *cmdline.Setting) string {
 			return "has a field of its own: set " + f.name
 		}
 	}
+	if s.Conflicts() {
+		return "is given twice, with different values: give it once"
+	}
 	switch s.Name {
 	case "inmem":
 		return "has a field of its own: set InMemory"

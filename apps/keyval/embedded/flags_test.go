@@ -72,3 +72,10 @@ func TestFlagsApply(t *testing.T) {
 	_, err = remote.Get(t.Context(), "k")
 	must(t, err)
 }
+
+func TestRefusesAFlagWithTwoValues(t *testing.T) {
+	_, err := Start(t.Context(), local(t, Config{InMemory: true, Flags: []string{"-max-format=12", "-max-format=13"}}))
+	if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "-max-format is given twice") {
+		t.Errorf("got %v, want %v because of the repeated flag", err, ErrConfig)
+	}
+}
