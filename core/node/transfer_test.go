@@ -32,7 +32,8 @@ func TestLeaderHandsOver(t *testing.T) {
 				continue
 			}
 			older := &raft.TimeoutNowRequest{
-				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(second.ID()), Addr: []byte(second.cfg.RaftAddr)}
+				ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(second.ID()), Addr: []byte(second.cfg.RaftAddr),
+			}
 			if err := second.trans.TimeoutNow("", n.trans.LocalAddr(), older, new(raft.TimeoutNowResponse)); err != nil {
 				t.Error(err)
 			}

@@ -98,7 +98,8 @@ func replay(t *testing.T, node server.Config, line string) string {
 		words, stdin = words[:n-2], words[n-1]+"\n"
 	}
 	var out bytes.Buffer
-	p := program{plugs: plugs.Builtin(),
+	p := program{
+		plugs:   plugs.Builtin(),
 		Version: testVersion,
 		Stdin:   strings.NewReader(stdin), Stdout: &out, Stderr: &out,
 		Getenv: func(name string) string {
@@ -107,7 +108,8 @@ func replay(t *testing.T, node server.Config, line string) string {
 			}
 			return ""
 		},
-		Environ: func() []string { return nil }}
+		Environ: func() []string { return nil },
+	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if code := p.run(ctx, append([]string{"keyval"}, words...)); code != 0 {

@@ -84,8 +84,10 @@ func TestRivalThatCannotWin(t *testing.T) {
 		old := l.leader(nodes...)
 		time.Sleep(time.Second)
 		nodes = slices.DeleteFunc(nodes, func(n *node) bool { return n == old })
-		request := raft.RequestPreVoteRequest{Term: old.CurrentTerm() + 1, LastLogIndex: old.LastIndex(), LastLogTerm: old.CurrentTerm(),
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a")}}
+		request := raft.RequestPreVoteRequest{
+			Term: old.CurrentTerm() + 1, LastLogIndex: old.LastIndex(), LastLogTerm: old.CurrentTerm(),
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("a"), Addr: []byte("a")},
+		}
 		l.isolate(old.id)
 		began := time.Now()
 		time.Sleep(700 * time.Millisecond)

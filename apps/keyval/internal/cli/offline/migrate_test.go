@@ -251,9 +251,6 @@ func TestMigrateFailsAtEachStep(t *testing.T) {
 	}
 }
 
-//go:fix inline
-func ptr[T any](v T) *T { return new(v) }
-
 // A store that returns different data than it was given is detected.
 func TestMigrateDetectsFaultyStore(t *testing.T) {
 	table := plugs.Builtin()

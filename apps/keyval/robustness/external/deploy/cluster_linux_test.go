@@ -97,8 +97,10 @@ func (c *cluster) start(ordinal int, host byte) *pod {
 	p := &pod{name: fmt.Sprintf("%s-%d", c.m.set.Name, ordinal), ip: net.IPv4(10, 244, 0, host), spec: c.m.set.Spec.Template.Spec}
 	p.root = filepath.Join(c.dir, p.name)
 	for _, claim := range c.m.set.Spec.VolumeClaimTemplates {
-		p.spec.Volumes = append(slices.Clone(p.spec.Volumes), corev1.Volume{Name: claim.Name,
-			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.Name + "-" + p.name}})
+		p.spec.Volumes = append(slices.Clone(p.spec.Volumes), corev1.Volume{
+			Name:                  claim.Name,
+			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.Name + "-" + p.name},
+		})
 	}
 	volumes, err := c.volumes(p.name, p.spec)
 	if err == nil {

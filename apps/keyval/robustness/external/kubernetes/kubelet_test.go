@@ -148,7 +148,8 @@ func (m *machine) register() {
 	p := m.p
 	p.t.Helper()
 	ensure(p, p.CoreV1().Nodes().Create, &corev1.Node{
-		Name: m.name, Annotations: map[string]string{"kubeadm.alpha.kubernetes.io/cri-socket": "unix:///none"}})
+		Name: m.name, Annotations: map[string]string{"kubeadm.alpha.kubernetes.io/cri-socket": "unix:///none"},
+	})
 	for component, annotations := range map[string]map[string]string{
 		"etcd":           {"kubeadm.kubernetes.io/etcd.advertise-client-urls": "https://" + m.ip + ":2379"},
 		"kube-apiserver": {"kubeadm.kubernetes.io/kube-apiserver.advertise-address.endpoint": m.ip + ":6443"},
