@@ -35,6 +35,7 @@ export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
 # Without debug information, the programs that the tests build are linked in half the time.
 GOFLAGS="-ldflags=-w $("$go" env GOFLAGS)"
 export GOFLAGS
+failed=0
 
 # packages prints the directories of the files. Those with the most files start first, so that no
 # slow package is left running alone at the end.
@@ -73,30 +74,17 @@ go_test() { # 'PACKAGES' [FLAG...]
 		fi
 		# make lint runs go vet, which here would analyze every dependency again.
 		exec "$go" test -json -vet=off -timeout=60m -p=$at_once $race "$@" $list
-	) || : >"$tmp/failed"
-}
-
-uncached() { # 'PACKAGES' [FLAG...]
-	list=$1
-	shift
-	# The race detector needs cgo, but programs that the tests build do not. -exec disables the cache.
-	[ -z "$race" ] || [ "$cgo" != 0 ] || set -- -exec 'env CGO_ENABLED=0' "$@"
-	go_test "$list" -count=1 "$@"
+	) || failed=1
 }
 
 # run tests the packages, and lets the test cache skip those that it can track.
 run() { # 'PACKAGES' [FLAG...]
 	tracked=$(echo "$1" | grep -vxFf "$tmp/untracked") others=$(echo "$1" | grep -xFf "$tmp/untracked")
 	shift
-	if [ "$level" = quick ]; then
-		go_test "$tracked" "$@"
-		uncached "$others" "$@"
-		return
-	fi
-	# Each group of long tests ends with a few packages that wait for minutes, so both run at once. Unlike
-	# a background job, a pipeline ends on Ctrl-C. The file keeps their events from mixing.
-	{ go_test "$tracked" "$@" >"$tmp/events"; } | uncached "$others" "$@"
-	cat "$tmp/events"
+	go_test "$tracked" "$@"
+	# The race detector needs cgo, but programs that the tests build do not. -exec disables the cache.
+	[ -z "$race" ] || [ "$cgo" != 0 ] || set -- -exec 'env CGO_ENABLED=0' "$@"
+	go_test "$others" -count=1 "$@"
 }
 
 # go test would also compile the packages without tests of this level.
@@ -126,4 +114,4 @@ if [ -n "${RACE-}" ]; then
 fi
 race=
 run "$all" "$@"
-[ ! -e "$tmp/failed" ]
+exit $failed
