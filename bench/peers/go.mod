@@ -3,10 +3,10 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270108180347-18728087b384
-	github.com/forkbikash/keyval/client v0.0.0-20270108180347-18728087b384
-	github.com/forkbikash/keyval/core v0.0.0-20270108180347-18728087b384
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270108180347-18728087b384
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270108211312-62f4ce6449da
+	github.com/forkbikash/keyval/client v0.0.0-20270108211312-62f4ce6449da
+	github.com/forkbikash/keyval/core v0.0.0-20270108211312-62f4ce6449da
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270108211312-62f4ce6449da
 	go.etcd.io/etcd/api/v3 v3.7.5
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.uber.org/zap v1.28.0
