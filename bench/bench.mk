@@ -31,8 +31,8 @@ PEERS_FLAGS ?=
 peers-bench = sh tools/scripts/measured.sh docs/bench/$(@:bench-%=%).txt 'make $@$(if $(PEERS_FLAGS), PEERS_FLAGS="$(PEERS_FLAGS)")' \
 	sh -c 'cd bench/peers && exec $(GO) run . -keyval "$$CLONE/bin/keyval" -etcd "$$CLONE/bin/tools/etcd/server" $(1) $(PEERS_FLAGS)'
 
-bench-peers: build tools-etcd ## measure keyval and etcd, in four minutes: PEERS_FLAGS='-rounds 1'
-	@$(call peers-bench,-run "op=(write|read|leader)")
+bench-peers: build tools-etcd tools-nats ## measure keyval, etcd and NATS, in five minutes: PEERS_FLAGS='-rounds 1'
+	@$(call peers-bench,-run "op=(write|read|leader)" -nats "$$CLONE/bin/tools/nats/nats-server")
 
 bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in two minutes
 	@$(call peers-bench,-run op=benchmark -etcd-benchmark "$$CLONE/bin/tools/etcd/benchmark")
@@ -40,7 +40,7 @@ bench-etcd: build tools-etcd ## run etcd's benchmark against keyval and etcd, in
 bench-millions: build ## measure the memory, disk and restart of two million keys, in twenty minutes and 8 GB: PEERS_FLAGS='-millions 1000000'
 	@$(call peers-bench,-millions 2000000)
 
-bench-costs: build tools-etcd tools-etcdctl ## measure the memory of a node and the CPU time of bulk calls, beside etcd, in three minutes
+bench-costs: build tools-etcd tools-etcdctl ## measure the memory and CPU time of a node, its clients and an embedded node, beside etcd, in five minutes: PEERS_FLAGS='-run embedded'
 	@$(call peers-bench,-costs -etcdctl "$$CLONE/bin/tools/etcdctl/etcdctl")
 
 FAILOVER_FLAGS ?=

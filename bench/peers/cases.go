@@ -37,6 +37,7 @@ func cases() []Case {
 		{write, 64},
 		{write, 256},
 		{write, 1000},
+		{read, 64},
 		{read, 256},
 		{leaderKilled, 64},
 	}, casesOfTool()...)

@@ -10,11 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/bench/peers/internal/servers"
+	"github.com/forkbikash/keyval/core/tick"
 )
 
 const (
@@ -25,17 +26,45 @@ const (
 	largeValues = 40 // of 1 MiB each
 	commandRuns = 20
 
+	// A client renews each lease after about a third of its TTL.
+	leases, leaseTTL = 5000, 9 * time.Second
+
 	// Each of textWriters writes its own copy of textFiles files, textVersions times.
 	textWriters, textFiles, textVersions = 100, 350, 3
 )
 
-// costs measures memory and the CPU time of bulk calls, on a single node. Each store is used through its
+// costs measures memory and CPU time, on a single node. Each store is used through its
 // own Go client and its own command.
 type costs struct {
 	Programs
+	plan
 	peer  string
-	dir   string
 	texts [][]byte
+}
+
+type costsCase struct {
+	name    string
+	measure costsFunc
+}
+
+type costsFunc func(costs, context.Context, *servers.Cluster, bulkClient) error
+
+// child returns a case that runs in a process of its own, so that no earlier case affects its memory.
+func child(call string) costsFunc {
+	return func(c costs, ctx context.Context, node *servers.Cluster, _ bulkClient) error {
+		self, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		at := node.Nodes[0].HTTP
+		if call == "embedded" {
+			node.KillAll() // the child has its own
+			at = node.Path(call)
+		}
+		cmd := exec.CommandContext(ctx, self, "-duration", c.duration.String(), bulkCommand, c.peer, at, call)
+		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+		return cmd.Run()
+	}
 }
 
 func (p plan) measureCosts(ctx context.Context, programs Programs) error {
@@ -43,13 +72,24 @@ func (p plan) measureCosts(ctx context.Context, programs Programs) error {
 	if err != nil {
 		return err
 	}
+	measures := slices.DeleteFunc([]costsCase{
+		{"texts", costs.memory},
+		{"txn", costs.transactions},
+		{"bulk", costs.bulk},
+		{"watchers", child("watchers")},
+		{"leases", costs.renewals},
+		{"embedded", child("embedded")},
+	}, func(m costsCase) bool { return !p.which.MatchString(m.name) })
+	if len(measures) == 0 {
+		return errors.New("nothing to measure: see -run")
+	}
 	for round := range p.rounds {
 		for _, peer := range []string{"etcd", "keyval"} {
 			fmt.Fprintf(os.Stderr, "%s, round %d of %d\n", peer, round+1, p.rounds)
-			c := costs{programs, peer, p.dir, texts}
-			for _, measure := range []func(context.Context, *servers.Cluster, bulkClient) error{c.memory, c.transactions, c.bulk} {
-				if err := c.onNewNode(ctx, measure); err != nil {
-					return fmt.Errorf("%s: %w", peer, err)
+			c := costs{programs, p, peer, texts}
+			for _, m := range measures {
+				if err := c.onNewNode(ctx, m.measure); err != nil {
+					return fmt.Errorf("%s: %s: %w", peer, m.name, err)
 				}
 			}
 		}
@@ -78,7 +118,7 @@ func readTexts(ctx context.Context) (texts [][]byte, err error) {
 }
 
 // onNewNode calls measure with a node that was started with etcd's flags. Both stores then keep all versions.
-func (c costs) onNewNode(ctx context.Context, measure func(context.Context, *servers.Cluster, bulkClient) error) (err error) {
+func (c costs) onNewNode(ctx context.Context, measure costsFunc) (err error) {
 	node := new(servers.Cluster)
 	if node.Dir, err = os.MkdirTemp(c.dir, "keyval-costs-"); err != nil {
 		return err
@@ -99,7 +139,7 @@ func (c costs) onNewNode(ctx context.Context, measure func(context.Context, *ser
 		return err
 	}
 	defer client.close()
-	return measure(ctx, node, client)
+	return measure(c, ctx, node, client)
 }
 
 func (c costs) report(what string, value float64, unit string) {
@@ -112,22 +152,18 @@ func (c costs) reportCPU(what string, d time.Duration) { c.report(what, us(d)/10
 func (c costs) memory(ctx context.Context, node *servers.Cluster, client bulkClient) error {
 	process := node.Nodes[0]
 	unmapped := servers.TrackUnmapped(process.Process)
-	errs := make([]error, textWriters)
-	var writing sync.WaitGroup
-	for w := range textWriters {
-		writing.Go(func() {
-			for i := 0; i < textVersions*len(c.texts) && errs[w] == nil; i++ {
-				value := fmt.Appendf(slices.Clip(c.texts[i%len(c.texts)]), "// %d\n", rand.Uint64())
-				errs[w] = client.put(ctx, fmt.Sprintf("config/%03d/%03d", w, i%len(c.texts)), value)
-			}
-		})
-	}
-	writing.Wait()
+	err := concurrently(textWriters, func(w int) (err error) {
+		for i := 0; i < textVersions*len(c.texts) && err == nil; i++ {
+			value := fmt.Appendf(slices.Clip(c.texts[i%len(c.texts)]), "// %d\n", rand.Uint64())
+			err = client.put(ctx, fmt.Sprintf("config/%03d/%03d", w, i%len(c.texts)), value)
+		}
+		return err
+	})
 	c.report("texts", float64(textWriters*textVersions*len(slices.Concat(c.texts...)))/1e6, "data-MB")
 	c.report("texts", float64(unmapped())/1e6, "unmapped-MB")
 	c.report("texts", float64(process.Memory())/1e6, "peak-MB")
 	c.reportCPU("texts", process.CPU())
-	return errors.Join(errs...)
+	return err
 }
 
 // transactions measures the node's CPU time for transactions that each put 1 MiB.
@@ -157,7 +193,7 @@ func (c costs) bulk(ctx context.Context, node *servers.Cluster, client bulkClien
 	if err != nil {
 		return err
 	}
-	if err := fillBulk(ctx, client); err != nil {
+	if err := fillBulk(ctx, client, bulkKeys); err != nil {
 		return err
 	}
 	for _, call := range []string{"watch", "list"} {
@@ -166,20 +202,99 @@ func (c costs) bulk(ctx context.Context, node *servers.Cluster, client bulkClien
 		}
 	}
 	program := map[string]string{"etcd": c.Etcdctl, "keyval": c.Keyval}[c.peer]
+	export := map[string][]string{"etcd": {"get", "--prefix", "--write-out=json"}, "keyval": {"export"}}[c.peer]
+	if err := c.run(ctx, node, "export", 3, program, append(export, "--endpoints", node.Nodes[0].HTTP, bulkPrefix)...); err != nil {
+		return err
+	}
 	if err := c.run(ctx, node, "get", commandRuns, program, "get", "--endpoints", node.Nodes[0].HTTP, bulkKey(0)); err != nil || c.peer == "etcd" {
 		return err
 	}
-	if err := fillBulk(ctx, client); err != nil {
+	if err := fillBulk(ctx, client, bulkKeys); err != nil {
 		return err
 	}
 	return c.run(ctx, node, "history", 1, program, "history", "-endpoints", node.Nodes[0].HTTP, "-prefix", bulkPrefix)
 }
 
+// watchers measures the live memory of this process with a watcher for each key, which has seen a write.
+func (c costs) watchers(ctx context.Context, what string, client bulkClient) error {
+	revision, err := client.revision(ctx)
+	if err != nil {
+		return err
+	}
+	seen := make(chan error, keys)
+	before := liveMemory()
+	for i := range keys {
+		go func() { seen <- client.watchKey(ctx, bulkKey(i), revision, func() { seen <- nil }) }()
+		if i%200 == 0 { // paces the connections
+			if _, err := client.revision(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	if err := fillBulk(ctx, client, keys); err != nil {
+		return err
+	}
+	for range keys {
+		if err := <-seen; err != nil {
+			return err
+		}
+	}
+	c.report(what, (liveMemory()-before)/1e6, "live-MB")
+	return nil
+}
+
+// liveMemory returns the bytes that this process has in its heap and stacks after a garbage collection.
+func liveMemory() float64 {
+	runtime.GC()
+	runtime.GC() // empties the pools
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return float64(m.HeapAlloc + m.StackInuse)
+}
+
+// renewals measures the node's CPU time while one client keeps many leases alive.
+func (c costs) renewals(ctx context.Context, node *servers.Cluster, client bulkClient) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	const granters = 50
+	renewed := make([]func() bool, leases)
+	err := concurrently(granters, func(i int) (err error) {
+		for ; i < leases && err == nil; i += granters {
+			// Programs take their leases at different times.
+			tick.Sleep(ctx, rand.N(2*leaseTTL/3*granters/leases))
+			renewed[i], err = client.lease(ctx, leaseTTL)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	count := func() (n int) {
+		for _, f := range renewed {
+			if f() {
+				n++
+			}
+		}
+		return n
+	}
+	count()
+	before, n := node.Nodes[0].CPU(), 0
+	for range 2 * leaseTTL / 3 / time.Second {
+		tick.Sleep(ctx, time.Second)
+		n += count()
+	}
+	if n < leases {
+		return fmt.Errorf("%d leases were renewed only %d times", leases, n)
+	}
+	c.report("renewal-node", us(node.Nodes[0].CPU()-before)/float64(n), "CPU-µs")
+	return nil
+}
+
 func bulkKey(i int) string { return fmt.Sprintf("%s%014d", bulkPrefix, i) }
 
-func fillBulk(ctx context.Context, client bulkClient) error {
+func fillBulk(ctx context.Context, client bulkClient, n int) error {
 	keys := make([]string, bulkBatch)
-	for from := 0; from < bulkKeys; from += bulkBatch {
+	for from := 0; from < n; from += bulkBatch {
 		for i := range keys {
 			keys[i] = bulkKey(from + i)
 		}

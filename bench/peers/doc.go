@@ -1,7 +1,7 @@
 // Command peers benchmarks keyval against other stores, taking turns on one machine.
 //
-// Each store runs as it would in production: in its own server processes, with its default
-// durability and its usual client. In every turn a store starts from scratch, has the
+// Each store runs as it would in production: in its own server processes, syncing each
+// write, and with its usual client. In every turn a store starts from scratch, has the
 // machine to itself, and runs the same workload as the others: the same keys, values,
 // clients and number of nodes. The stores alternate, so that background load affects all
 // of them. The results are in Go's benchmark format, from which make plots writes the tables.

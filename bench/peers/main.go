@@ -22,26 +22,28 @@ func main() {
 	flag.StringVar(&programs.Keyval, "keyval", "../../bin/keyval", "`path` of the keyval program")
 	flag.StringVar(&programs.Etcd, "etcd", "etcd", "`path` of the etcd program")
 	flag.StringVar(&programs.Etcdctl, "etcdctl", "etcdctl", "`path` of the etcdctl program")
+	flag.StringVar(&programs.NATS, "nats", "nats-server", "`path` of the NATS server")
 	flag.StringVar(&p.tool, "etcd-benchmark", "benchmark", "`path` of etcd's benchmark tool")
 	flag.IntVar(&p.rounds, "rounds", 3, "number of rounds")
 	flag.DurationVar(&p.duration, "duration", 2*time.Second, "how long each case is measured in a turn")
 	flag.StringVar(&p.dir, "dir", "", "where the clusters keep their data (default: the temporary directory)")
-	which := flag.String("run", "", "run only the cases that match this regular `expression`, such as op=write")
+	which := flag.String("run", "", "run only the cases that match this regular `expression`, such as op=write, or embedded with -costs")
 	names := flag.String("peers", "", "run only these peers, such as keyval,etcd")
 	millions := flag.Int("millions", 0, "instead of the cases, measure one keyval node with this many `keys`")
-	costs := flag.Bool("costs", false, "instead of the cases, measure the memory of one node and the CPU time of bulk calls")
+	costs := flag.Bool("costs", false, "instead of the cases, measure the memory and CPU time of one node and its clients")
 	flag.Parse()
-	err := p.choose(table(programs), *names, *which)
+	var err error
+	p.which, err = regexp.Compile(*which)
 	switch {
 	case err != nil:
 	case flag.Arg(0) == bulkCommand:
-		err = runBulk(ctx, flag.Arg(1), flag.Arg(2), flag.Arg(3))
+		err = p.runBulk(ctx, flag.Arg(1), flag.Arg(2), flag.Arg(3))
 	case *costs:
 		err = p.measureCosts(ctx, programs)
 	case *millions > 0:
 		err = p.measureMillions(ctx, programs.Keyval, *millions)
 	default:
-		err = p.run(ctx)
+		err = p.run(ctx, table(programs), *names)
 	}
 	stop()
 	if err != nil {
@@ -52,6 +54,7 @@ func main() {
 
 // plan describes what to measure.
 type plan struct {
+	which    *regexp.Regexp // selects the cases
 	peers    []Peer
 	cases    []Case
 	rounds   int
@@ -61,12 +64,8 @@ type plan struct {
 }
 
 // choose selects the peers and the cases. An empty filter selects all.
-func (p *plan) choose(peers []Peer, names, which string) error {
-	matches, err := regexp.Compile(which)
-	if err != nil {
-		return err
-	}
-	p.cases = slices.DeleteFunc(cases(), func(c Case) bool { return !matches.MatchString(c.String()) })
+func (p *plan) choose(peers []Peer, names string) error {
+	p.cases = slices.DeleteFunc(cases(), func(c Case) bool { return !p.which.MatchString(c.String()) })
 	p.peers = peers
 	if names != "" {
 		wanted := strings.Split(names, ",")
@@ -78,8 +77,11 @@ func (p *plan) choose(peers []Peer, names, which string) error {
 	return nil
 }
 
-// run runs the peers in alternating rounds.
-func (p plan) run(ctx context.Context) error {
+// run runs the named peers in alternating rounds.
+func (p plan) run(ctx context.Context, peers []Peer, names string) error {
+	if err := p.choose(peers, names); err != nil {
+		return err
+	}
 	for round := range p.rounds {
 		for _, peer := range p.peers {
 			if !slices.ContainsFunc(p.cases, peer.has) {

@@ -44,7 +44,7 @@ type Use struct {
 }
 
 // Programs holds the paths of the peers' executables.
-type Programs struct{ Keyval, Etcd, Etcdctl string }
+type Programs struct{ Keyval, Etcd, Etcdctl, NATS string }
 
 // table returns all peers.
 func table(p Programs) []Peer {
@@ -53,5 +53,6 @@ func table(p Programs) []Peer {
 		keyval("keyval", p.Keyval, false).without(toolOps()...),
 		keyval("keyval-go-client", p.Keyval, true).without(toolOps()...),
 		byEtcdAPI("keyval-etcd-api", p.Keyval).without(write, read, leaderKilled),
+		natsKV("nats", p.NATS).without(read, leaderKilled).without(toolOps()...),
 	}
 }

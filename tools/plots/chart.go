@@ -55,6 +55,9 @@ func drawPeers(f *results, to string) error {
 		ticks = append(ticks, plot.Tick{Value: x, Label: clients})
 	}
 	for i, peer := range peers {
+		if len(f.sample(selection{writes.what, peer.parts}, "writes/s")) == 0 {
+			continue
+		}
 		var points plotter.XYs
 		for _, tick := range ticks {
 			s := f.sample(selection{writes.what, writes.parts + " clients=" + tick.Label + " " + peer.parts}, "writes/s")

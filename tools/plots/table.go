@@ -26,7 +26,7 @@ type row struct {
 }
 
 var (
-	peers     = []column{{"etcd", "peer=etcd"}, {"keyval, HTTP", "peer=keyval"}, {"keyval, Go client", "peer=keyval-go-client"}}
+	peers     = []column{{"etcd", "peer=etcd"}, {"keyval, HTTP", "peer=keyval"}, {"keyval, Go client", "peer=keyval-go-client"}, {"NATS", "peer=nats"}}
 	etcdPeers = []column{{"etcd", "peer=etcd"}, {"keyval", "peer=keyval-etcd-api"}}
 	stores    = []column{{"etcd", "store=etcd"}, {"keyval", "store=keyval"}}
 )
@@ -56,7 +56,10 @@ var tables = []table{
 	}},
 	{from: "peers.txt", columns: peers, rows: []row{
 		{"writes/s, 1 client", selection{"Peers", "op=write nodes=3 clients=1"}, "writes/s"},
+		{"writes/s, 64 clients", selection{"Peers", "op=write nodes=3 clients=64"}, "writes/s"},
 		{"writes/s, 256 clients", selection{"Peers", "op=write nodes=3 clients=256"}, "writes/s"},
+	}, optional: []row{
+		{"linearizable reads/s, 64 clients", selection{"Peers", "op=read-linearizable nodes=3 clients=64"}, "reads/s"},
 		{"linearizable reads/s, 256 clients", selection{"Peers", "op=read-linearizable nodes=3 clients=256"}, "reads/s"},
 	}},
 	{from: "etcd.txt", columns: etcdPeers, rows: []row{
@@ -117,6 +120,14 @@ var tables = []table{
 	}, optional: []row{
 		{"`keyval history` of 400,000 changes: CPU of the command, ms", costs("history"), "CPU-ms"},
 		{"CPU of the node meanwhile, ms", costs("history-node"), "CPU-ms"},
+		{"exporting 200,000 keys as JSON: CPU of the command, ms", costs("export"), "CPU-ms"},
+		{"10,000 watchers: live memory of the Go client, MB", costs("watchers"), "live-MB"},
+		{"a lease renewal: CPU of the node, µs", costs("renewal-node"), "CPU-µs"},
+		{"embedded, with its client: CPU of a read by one caller, µs", costs("embedded-get"), "CPU-µs"},
+		{"of a stale read", costs("embedded-stale-get"), "CPU-µs"},
+		{"of a write by one of four callers", costs("embedded-put"), "CPU-µs"},
+		{"of a transaction by one of four callers", costs("embedded-txn"), "CPU-µs"},
+		{"embedded: live memory of 10,000 watchers, MB", costs("embedded-watchers"), "live-MB"},
 	}},
 	{from: "millions.txt", columns: []column{{"keyval", "peer=keyval"}}, rows: []row{
 		{"peak memory while {keys} keys are written, GB", millions("peak-memory-while-filled-GB"), "value"},
