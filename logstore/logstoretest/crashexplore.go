@@ -25,7 +25,7 @@ type explorer struct {
 	k      *crashKit
 	g      generator
 	trials *simulation
-	tried  map[string]int // by the keys and the sorts of trials
+	tried  map[string]int // by the key, the sort and the vital of trials
 
 	// common has the signatures that occur with a short log. It is complete once large is set.
 	common map[string]bool
@@ -43,6 +43,7 @@ type explorer struct {
 	inFlight progress
 	previous string
 	counts   map[string]int
+	calls    map[string]bool // those that change the disk
 	points   []point
 	open     int              // the number of points, if the last is the latest call that changed the disk
 	last     map[string]point // the last call with each signature that occurs often
@@ -59,6 +60,7 @@ type checkpoint struct {
 // A point is a system call of a step.
 type point struct {
 	signature string
+	call      string // its operation and the kind of its file
 	at        fault
 	file      string
 	image     *crashfs.Image // before the call, if a power cut there is of interest
@@ -74,8 +76,11 @@ type trial struct {
 	sort   string // its signature and its fault
 	rare   bool
 	first  bool // it is the most telling of the trials at its point
-	vital  bool // if it is rare, it runs even when the reserve is spent
 	strike bool // it counts only if the fault of a step happens
+
+	// Of the trials that have the same vital, the first runs even when the budget is spent. It must not
+	// depend on the order of calls, which has no end of variations in a store with background work.
+	vital string
 }
 
 // wantsReads reports whether the reads of a step should reach the disk, and not only the page cache.
@@ -89,7 +94,7 @@ func (e *explorer) begin(r *run, s step, inFlight *model) {
 	}
 	e.step, e.disk, e.acked, e.open = s, r.sim.disk, nil, 0
 	e.previous, e.points, e.counts, e.last = "", nil, make(map[string]int), make(map[string]point)
-	e.before = checkpoint{r.progress.clone(), e.disk.Image()}
+	e.calls, e.before = make(map[string]bool), checkpoint{r.progress.clone(), e.disk.Image()}
 	e.before.steps, e.before.history = slices.Clip(r.steps[:len(r.steps)-1]), slices.Clip(r.history[:len(r.history)-1])
 	e.inFlight = r.progress.clone()
 	e.inFlight.model = inFlight.clone()
@@ -116,10 +121,10 @@ func (e *explorer) observe(op crashfs.Op, nth int, file string) {
 		if e.open > 0 && !e.step.beside && op == crashfs.OpName {
 			e.points[e.open-1].signature += ", before " + this // such as the last sync of a full file
 		}
-		e.previous, e.open = this, 0
+		e.previous, e.open, e.calls[this] = this, 0, true
 	}
 	e.named = e.named || op == crashfs.OpName && e.step.kind == stepAppend
-	p := point{signature: fmt.Sprint(signature, min(e.counts[signature], often)), at: fault{op: op, nth: nth}, file: file}
+	p := point{signature: fmt.Sprint(signature, min(e.counts[signature], often)), call: this, at: fault{op: op, nth: nth}, file: file}
 	if e.counts[signature]++; e.counts[signature] > often {
 		e.last[signature] = p
 		return
@@ -167,7 +172,10 @@ func (e *explorer) candidates() (all []trial) {
 		}
 		t.sort, t.steps = signature+variant, slices.Concat(steps...)
 		t.key, t.rare = t.sort+e.kind+size, e.tried[t.sort] == 0 && !(e.large && e.common[signature])
-		if e.tried[t.key] == 0 {
+		if t.vital != "" {
+			t.vital = fmt.Sprint("vital ", min(s.kind, stepReplace), t.vital, variant)
+		}
+		if e.tried[t.key] == 0 || e.isVital(t) {
 			all = append(all, t)
 		}
 	}
@@ -211,16 +219,18 @@ func (e *explorer) candidates() (all []trial) {
 				more = []step{e.small(stepAppend), e.small(stepAppend)}
 			}
 			signature := p.signature
-			if t.vital = garbage && f.op == crashfs.OpWrite && f.errno == syscall.ENOSPC; t.vital {
-				signature += " with garbage"
+			if garbage && f.op == crashfs.OpWrite && f.errno == syscall.ENOSPC {
+				signature, t.vital = signature+" with garbage", p.call+" with garbage"
 			}
 			add(signature, fmt.Sprint("error", i), t, begin, more, cut(end), recovered())
-			t.first, t.vital = false, false
+			t.first, t.vital = false, ""
 			if i == 0 && p.at.op < crashfs.OpRead && s.kind != stepOpen { // a later write may make up for an ignored error
 				add(p.signature, "error and cut", t, begin, cut(loseAll))
 			}
 			if t.part = restartPart; restarts && restartsAfter(f) {
-				t.vital = much != "" && i == 0
+				if much != "" && i == 0 {
+					t.vital = p.signature + much
+				}
 				add(p.signature+much, fmt.Sprint("restart", i), t, begin, pick(e.g.Rand, nil, e.afterError()), restart(pick(e.g.Rand, stepKill, stepClose)), cut(loseAll))
 			}
 		}
@@ -238,17 +248,21 @@ func (e *explorer) candidates() (all []trial) {
 			add(p.signature, fmt.Sprint("cut", l, i), t, cut(l), e.afterCrash())
 		}
 		if t.part, t.first = restartPart, false; restarts && len(p.image.Pending()) > 0 {
-			t.vital = much != ""
+			if much != "" {
+				t.vital = p.signature + much
+			}
 			add(p.signature+much, "kill", t, restart(stepKill), cut(loseAll))
-			t.vital = false
+			t.vital = ""
 			add(p.signature, "kill and write", t, restart(stepKill), e.afterCrash())
 		}
 	}
 	slices.SortStableFunc(shuffled(e.g.Rand, all...), func(a, b trial) int { return e.rank(a) - e.rank(b) })
 	if e.acked != nil {
 		u, others := e.acked.image.Unsynced(), len(all)
-		signature := numbersInName.ReplaceAllString(fmt.Sprint(slices.Sorted(maps.Keys(e.counts)), min(len(u.Names), 2), u.Data), "#")
-		add(signature, "", trial{part: cutsPart, from: *e.acked, vital: true}, cut(loseAll), recovered())
+		unsynced := numbersInName.ReplaceAllString(fmt.Sprint(min(len(u.Names), 2), u.Data), "#")
+		signature := fmt.Sprint(slices.Sorted(maps.Keys(e.counts)), unsynced)
+		vital := fmt.Sprint(slices.Sorted(maps.Keys(e.calls)), unsynced)
+		add(signature, "", trial{part: cutsPart, from: *e.acked, vital: vital}, cut(loseAll), recovered())
 		if len(u.Names)+len(u.Data) > 0 {
 			add(signature, "some", trial{part: cutsPart, from: *e.acked}, cut(loseSome), recovered())
 		}
@@ -256,6 +270,8 @@ func (e *explorer) candidates() (all []trial) {
 	}
 	return all
 }
+
+func (e *explorer) isVital(t trial) bool { return t.vital != "" && e.tried[t.vital] == 0 }
 
 // rank is low for a trial that should come early, in case the budget does not pay for all.
 func (e *explorer) rank(t trial) int {
@@ -373,13 +389,14 @@ func (e *explorer) tryCandidates() {
 			continue
 		}
 		// One step gets only a part of the reserve. The first trial at each point may overdraw it.
-		reserved := t.rare && (t.vital || e.reserve > had*3/4 || t.first && e.reserve > (had-2*e.overdraft)/3)
+		reserved := e.isVital(t) || t.rare && (e.reserve > had*3/4 || t.first && e.reserve > (had-2*e.overdraft)/3)
 		if !reserved && e.allowance <= 0 && part.Checks > 0 {
 			continue
 		}
 		before := k.spent
 		e.tried[t.key]++
 		e.tried[t.sort]++
+		e.tried[t.vital]++
 		k.try(e.trials, t)
 		if e.large {
 			k.spent += largeOverhead

@@ -38,6 +38,7 @@ func Mount(dir string) (*Mounted, error) {
 		FsName:                   fsName,
 		Name:                     "crashfs",
 		MaxWrite:                 1 << 20,
+		DisableSplice:            true, // the data is in memory, so a pipe would only add a copy
 		DisableXAttrs:            true,
 		DisableReadDirPlus:       true,
 		Logger:                   slog.NewLogLogger(slog.DiscardHandler, 0), // go-fuse logs every killed process
