@@ -21,17 +21,32 @@ func strictly(open logstore.Opener) logstore.Opener {
 	return guard.Opener(open, guard.Options{Mode: guard.Strict, OnFail: end})
 }
 
-// TestCrash simulates power loss for every durable store.
+// skipInCI skips a variant of another test under -short, as harness.SkipInCI does.
+func skipInCI(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("left to make test-all")
+	}
+}
+
+// TestCrash simulates power loss for every durable store. The crash tests run in parallel, because a
+// store and its simulated disk take turns, and on a busy machine each turn waits for a processor.
 func TestCrash(t *testing.T) {
+	t.Parallel()
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
-			t.Run("unguarded", func(t *testing.T) { logstoretest.Crash(t, tc.open, logstoretest.SafeRestart) })
+			t.Parallel()
+			t.Run("unguarded", func(t *testing.T) {
+				skipInCI(t) // TestCrashInScrub has no guard either
+				logstoretest.Crash(t, tc.open, logstoretest.SafeRestart)
+			})
 			t.Run("guarded", func(t *testing.T) {
 				logstoretest.Crash(t, guarded(tc.open), logstoretest.AtomicVote, logstoretest.FailStop, logstoretest.SafeRestart)
 			})
 		})
 	}
 	t.Run("wal strictly guarded", func(t *testing.T) {
+		t.Parallel()
 		logstoretest.Crash(t, strictly(set(walstore.Open, "segment=64KiB")), logstoretest.AtomicVote, logstoretest.FailStop, logstoretest.SafeRestart)
 	})
 }
@@ -39,6 +54,7 @@ func TestCrash(t *testing.T) {
 // TestCrashDamage flips bits in the files of every durable store after a power loss. A strict guard
 // must detect them all.
 func TestCrashDamage(t *testing.T) {
+	t.Parallel()
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -48,7 +64,10 @@ func TestCrashDamage(t *testing.T) {
 }
 
 // TestManyFlippedBitsAreNoticed is TestFlippedBitIsNoticed with more bits.
-func TestManyFlippedBitsAreNoticed(t *testing.T) { flipBits(t, 150) }
+func TestManyFlippedBitsAreNoticed(t *testing.T) {
+	skipInCI(t)
+	flipBits(t, 150)
+}
 
 // scrubbing is a store that is scrubbed after each deletion.
 type scrubbing struct{ logstore.Store }
@@ -67,18 +86,22 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 func (scrubbing) IsMonotonic() bool { return true }
 
 // fewerCuts lowers the default for a test whose store often rewrites itself. make certify has more time.
-func fewerCuts(t *testing.T) {
+// If the number is set already, the test can run in parallel.
+func fewerCuts(t *testing.T, cuts string) {
 	t.Helper()
 	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
-		t.Setenv(logstoretest.CrashCutsEnv, "32")
+		t.Setenv(logstoretest.CrashCutsEnv, cuts)
+	} else {
+		t.Parallel()
 	}
 }
 
 // TestCrashInScrub cuts the power and fills the disk while every durable store erases deleted entries.
 func TestCrashInScrub(t *testing.T) {
-	fewerCuts(t)
+	fewerCuts(t, "32")
 	for _, tc := range durable {
 		t.Run(tc.name, func(t *testing.T) {
+			t.Parallel()
 			logstoretest.Crash(t, wrappedBy(tc.open, func(s logstore.Store) logstore.Store { return scrubbing{s} }), logstoretest.SafeRestart)
 		})
 	}

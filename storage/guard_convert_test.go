@@ -4,7 +4,6 @@ package storage_test
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -139,7 +138,7 @@ func checkNoChecksums(s logstore.Store) error {
 // TestCrashInConversion simulates power loss, disk errors and a full disk while the guard
 // is turned off.
 func TestCrashInConversion(t *testing.T) {
-	fewerCuts(t)
+	fewerCuts(t, "32")
 	for i, tc := range durable[:2] { // one store that allows gaps, and one that does not
 		if tc.name != "wal" && os.Getenv(matrixEnv) != "full" {
 			continue
@@ -153,7 +152,7 @@ func TestCrashInConversion(t *testing.T) {
 // TestCrashAroundVerifier simulates power loss while the guard keeps its checksums in a
 // file.
 func TestCrashAroundVerifier(t *testing.T) {
-	t.Setenv(logstoretest.CrashCutsEnv, cmp.Or(os.Getenv(logstoretest.CrashCutsEnv), "50"))
+	fewerCuts(t, "50")
 	type verified struct {
 		*verifier.LogStore
 		raft.StableStore

@@ -22,6 +22,7 @@ const matrixEnv = "KEYVAL_TEST_MATRIX"
 
 // TestRulesAtRandom completes TestRules.
 func TestRulesAtRandom(t *testing.T) {
+	skipInCI(t) // TestRulesInAllModes has this rule for each engine
 	rules := logstoretest.Rules()
 	random := rules[slices.IndexFunc(rules, func(r logstoretest.Rule) bool { return r.Name == "random" })]
 	for _, tc := range durable {
@@ -52,9 +53,7 @@ func TestRulesInAllModes(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Run("unguarded", func(t *testing.T) {
-				if testing.Short() { // CI still has each engine below the guard
-					t.Skip("left to make test-all")
-				}
+				skipInCI(t) // CI still has each engine below the guard
 				runDurable(t, tc.open)
 			})
 			if os.Getenv(matrixEnv) == "full" {
@@ -85,7 +84,10 @@ func TestRulesOfWrappedStores(t *testing.T) {
 			continue
 		}
 		t.Run(backend.name+"/all wrappers", func(t *testing.T) { runDurable(t, inAll(t, backend.open, backend.candidate)) })
-		t.Run(backend.name+"/faulty without faults", func(t *testing.T) { runDurable(t, withoutFaults(backend.open)) })
+		t.Run(backend.name+"/faulty without faults", func(t *testing.T) {
+			skipInCI(t) // CI has this wrapper around mem
+			runDurable(t, withoutFaults(backend.open))
+		})
 	}
 }
 

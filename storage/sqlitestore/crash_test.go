@@ -15,6 +15,8 @@ import (
 func TestCrash(t *testing.T) {
 	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
 		t.Setenv(logstoretest.CrashCutsEnv, "40") // make certify has more time
+	} else {
+		t.Parallel()
 	}
 	logstoretest.Crash(t, sqlitestore.Open, logstoretest.SafeRestart)
 }
@@ -38,6 +40,8 @@ func (s scrubbing) DeleteRange(low, high uint64) error {
 func TestCrashInScrub(t *testing.T) {
 	if os.Getenv(logstoretest.CrashCutsEnv) == "" {
 		t.Setenv(logstoretest.CrashCutsEnv, "24")
+	} else {
+		t.Parallel()
 	}
 	logstoretest.Crash(t, func(dir string, o logstore.Options) (logstore.Store, error) {
 		s, err := sqlitestore.Open(dir, o)

@@ -10,4 +10,9 @@ import (
 
 // TestKit runs the kit as other modules do, and so waits for the default timeouts, which
 // TestRules shortens.
-func TestKit(t *testing.T) { transporttest.RunWith(t, Open, transporttest.Options{Strict: true}) }
+func TestKit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("left to make test-all")
+	}
+	transporttest.RunWith(t, Open, transporttest.Options{Strict: true})
+}

@@ -72,8 +72,11 @@ func FreeAddr(t *testing.T) string {
 // waits while others run.
 func CheckRule(t *testing.T, name string, open rafttransport.Opener, check func(bind func() string, open rafttransport.Opener) error) error {
 	t.Helper()
-	if !long && (strings.HasSuffix(name, "-entry") || strings.HasPrefix(name, "random")) {
+	switch large := strings.HasSuffix(name, "-entry") || strings.HasPrefix(name, "random"); {
+	case large && !long:
 		t.Skip("the rule sends many megabytes: run with -tags long")
+	case !large && long && testing.Short():
+		t.Skip("the quick tests have this rule")
 	}
 	checked := make(chan error, 1)
 	run := func() { checked <- check(func() string { return FreeAddr(t) }, open) }
