@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/forkbikash/keyval/core/kubernetes"
+import (
+	"slices"
+
+	"github.com/forkbikash/keyval/core/kubernetes"
+)
 
 // Kubernetes turns on encryption at rest by rewriting its objects, and relies on the next compaction to
 // destroy their plain versions. This file removes those from the journal and the history.
@@ -38,13 +42,52 @@ func (s *State) forgetUnencrypted() {
 			continue
 		}
 		if c.old.unencrypted() || s.versionOf(c.rec.key(), h.oldest).unencrypted() {
-			alone := h.after(c.revision)-h.after(c.revision-1) == 1 // as all of Kubernetes' writes are
-			if h.forget(c.revision); alone {
-				h.rewrite = c.rec
-			}
+			rewrite := h.recordsOf(c.revision)
+			h.forget(c.revision)
+			h.rewrite = rewrite
 			return
 		}
 	}
+}
+
+// maxRewrite is how many keys an ordinary transaction of etcd can write. A snapshot's header lists them.
+const maxRewrite = 128
+
+// recordsOf returns what a revision has written. It returns nil if that is too much, or if the keys at that
+// revision would not tell, because one of them was changed twice.
+func (h *history) recordsOf(revision uint64) (records []record) {
+	for n, end := h.after(revision-1), h.after(revision); n < end; n++ {
+		rec := h.change(n).rec
+		if rec.empty() || len(records) == maxRewrite || slices.ContainsFunc(records, func(r record) bool { return r.key() == rec.key() }) {
+			return nil
+		}
+		records = append(records, rec)
+	}
+	return records
+}
+
+func (h *history) rewrittenKeys() (keys [][]byte) {
+	for _, rec := range h.rewrite {
+		keys = append(keys, bytesOf(rec.key()))
+	}
+	return keys
+}
+
+// rewriteEvents is [State.Events] for the changes in h.rewrite. If none of them follows the position in r, it returns
+// no events, and the position from which the history continues.
+func (h *history) rewriteEvents(r Range, after Position, limit int) ([]Event, Position) {
+	within := after.Revision == h.oldest && after.N > 0
+	if h.watchable() >= h.oldest || !within && after != (Position{Revision: h.oldest - 1}) {
+		return nil, after
+	}
+	f := eventReader{Range: r, limit: limit, at: Position{h.oldest, after.N}}
+	for _, rec := range h.rewrite[min(after.N, len(h.rewrite)):] {
+		if !f.add(&change{rec: rec, deleted: !rec.live()}) {
+			return f.events, f.at.before()
+		}
+	}
+	f.reach(0)
+	return f.events, Position{Revision: h.oldest}
 }
 
 // encryptedAt returns the revision of the last encrypted version, up to the compacted revision, of the

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -125,24 +126,62 @@ func TestNextCompactionDropsWhatAnOlderVersionOrARestoreHasLeft(t *testing.T) {
 }
 
 func TestCompactedRewriteCanBeWatched(t *testing.T) {
-	encrypt := put(secretKey, cipherText)
-	both := command.Write(command.Put([]byte("a"), nil), encrypt.GetWrite().GetMutations()[0])
-	for rewrite, want := range map[*pb.Command]bool{encrypt: true, both: false} {
-		v := (&versioned{New(), t, newest}).must(put("a", ""), put(secretKey, "hunter2"), rewrite).compactAsEtcd()
-		v.State = restored(t, v.State)
-		events, _, err := v.Events(Range{}, Position{Revision: 2}, 0)
-		if !want {
-			if err == nil {
-				t.Errorf("got %+v for a revision with two changes, want an error", events)
-			}
-			continue
-		}
-		if err != nil || len(events) != 1 || events[0].Value.String() != cipherText || !events[0].old.empty() {
-			t.Errorf("got %+v, %v, want the rewrite without the previous version", events, err)
-		}
-		v.must(put("a", ""), put("a", ""), command.Compact(4))
-		if events, _, err := v.Events(Range{}, Position{Revision: 3}, 0); err == nil {
-			t.Errorf("after the next compaction: got %+v, want an error", events)
-		}
+	encrypt, putA, deleteB := command.Put([]byte(secretKey), []byte(cipherText)), command.Put([]byte("a"), []byte("1")), command.Delete([]byte("b"))
+	many := []*pb.Mutation{encrypt}
+	for i := range maxRewrite {
+		many = append(many, command.Put(fmt.Append(nil, i), nil))
 	}
+	for name, c := range map[string]struct {
+		changes []*pb.Mutation
+		keys    Range
+		want    []string // nil for an error
+	}{
+		"one change":          {[]*pb.Mutation{encrypt}, Range{}, []string{secretKey + "=" + cipherText, "z="}},
+		"several":             {[]*pb.Mutation{deleteB, encrypt, putA}, Range{}, []string{"b deleted", secretKey + "=" + cipherText, "a=1", "z="}},
+		"some of them":        {[]*pb.Mutation{deleteB, encrypt, putA}, Range{From: "a"}, []string{"b deleted", "a=1", "z="}},
+		"none of them":        {[]*pb.Mutation{deleteB, encrypt, putA}, Range{From: "c"}, []string{"z="}},
+		"a key changed twice": {[]*pb.Mutation{putA, encrypt, command.Delete([]byte("a"))}, Range{}, nil},
+		"too many":            {many, Range{}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := (&versioned{New(), t, newest}).must(put("b", ""), put(secretKey, "hunter2"), command.Write(c.changes...)).compactAsEtcd().must(put("z", ""))
+			if v.holds("hunter2") {
+				t.Error("a backup has the plain text")
+			}
+			for _, s := range []*State{v.State, restored(t, v.State)} {
+				for _, limit := range []int{0, 1} {
+					if got := eventsAfter(t, s, c.keys, 2, limit); !slices.Equal(got, c.want) {
+						t.Errorf("limit %d: got %q, want %q", limit, got, c.want)
+					}
+				}
+			}
+			v.must(put("a", ""), command.Compact(4))
+			if events, _, err := v.Events(Range{}, Position{Revision: 3}, 0); err == nil {
+				t.Errorf("after the next compaction: got %+v, want an error", events)
+			}
+		})
+	}
+}
+
+// eventsAfter describes all events after a revision, which must have no previous versions. It returns nil after an error.
+func eventsAfter(t *testing.T, s *State, r Range, revision uint64, limit int) (all []string) {
+	t.Helper()
+	for at := (Position{Revision: revision}); at != (Position{Revision: s.Revision()}); {
+		events, next, err := s.Events(r, at, limit)
+		if err != nil {
+			return nil
+		}
+		for _, e := range events {
+			if !e.old.empty() {
+				t.Errorf("the event of %s has its previous version", e.Key)
+			}
+			if e.Deleted {
+				all = append(all, e.Key+" deleted")
+			} else {
+				all = append(all, e.Key+"="+e.Value.String())
+			}
+		}
+		at = next
+	}
+	return all
 }

@@ -51,9 +51,9 @@ type history struct {
 	// asEtcd is the revision of the last compaction by etcd's API that this replica has applied. It is
 	// not part of the replicated state.
 	asEtcd uint64
-	// rewrite is the only change of the revision oldest, if [State.forgetUnencrypted] has discarded that. It
-	// can still be watched. The result of no command depends on it.
-	rewrite record
+	// rewrite has the changes of the revision oldest, if [State.forgetUnencrypted] has discarded that. They
+	// can still be watched. The result of no command depends on them.
+	rewrite []record
 	// Sums before floor.
 	bytesBefore, sumBefore uint64
 
@@ -70,17 +70,10 @@ func (h *history) earliest() uint64 { return max(h.oldest, h.resumed) }
 
 // watchable returns the oldest revision after which clients can watch.
 func (h *history) watchable() uint64 {
-	if !h.rewrite.empty() && h.compacted == h.earliest() {
+	if h.rewrite != nil && h.compacted == h.earliest() {
 		return h.oldest - 1
 	}
 	return h.earliest()
-}
-
-func (h *history) rewrittenKey() []byte {
-	if h.rewrite.empty() {
-		return nil
-	}
-	return bytesOf(h.rewrite.key())
 }
 
 func (h *history) change(n uint64) *change {
@@ -178,7 +171,7 @@ func (h *history) forget(oldest uint64) {
 	if oldest <= h.oldest {
 		return
 	}
-	h.oldest, h.rewrite = oldest, record{}
+	h.oldest, h.rewrite = oldest, nil
 	if n := h.search(func(c *change) bool { return c.revision > oldest }); n > h.floor {
 		last := h.change(n - 1)
 		h.floor, h.bytesBefore, h.sumBefore = n, last.bytes, last.sum

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"runtime"
 
 	"google.golang.org/protobuf/proto"
@@ -135,14 +136,13 @@ func (rs *restorer) block(b *loadedBlock) error {
 // restorer builds a state from a snapshot's blocks. State.revision is the revision reached so far.
 type restorer struct {
 	*State
-	revision  uint64 // the revision that the blocks must end at
-	last      string // last key added
-	rewritten string // see history.rewrite
-	rules     access.Records
-	deleted   []slot // pending deletions of the current revision, in key order
-	notes     map[note]*note
-	skipped   []Span  // revisions between which the changes jump; restores must explain them
-	limited   *quotas // take effect once the keys are complete
+	revision uint64 // the revision that the blocks must end at
+	last     string // last key added
+	rules    access.Records
+	deleted  []slot // pending deletions of the current revision, in key order
+	notes    map[note]*note
+	skipped  []Span  // revisions between which the changes jump; restores must explain them
+	limited  *quotas // take effect once the keys are complete
 }
 
 func (rs *restorer) header(raw []byte) error {
@@ -163,7 +163,9 @@ func (rs *restorer) header(raw []byte) error {
 	if rs.since(version10) {
 		rs.history.compacted = h.GetCompacted()
 	}
-	rs.rewritten = string(h.GetEncryptedKey())
+	for _, key := range h.GetRewrittenKeys() { // deleted, unless the snapshot has it
+		rs.history.rewrite = append(rs.history.rewrite, newTombstone(string(key), h.GetOldestRevision()))
+	}
 	rs.leases.leaseMarks = leaseMarks{h.GetLeaseTerm(), h.GetEndedGeneration()}
 	c, err := newCluster().withSettings(h.GetSettings())
 	if err != nil {
@@ -179,7 +181,7 @@ func (rs *restorer) header(raw []byte) error {
 		}
 		c.members = append(c.members, m)
 	}
-	if c.minVersion == 0 || len(c.removed) > maxRemoved || h.GetOldestRevision() > h.GetRevision() {
+	if c.minVersion == 0 || len(c.removed) > maxRemoved || len(rs.history.rewrite) > maxRewrite || h.GetOldestRevision() > h.GetRevision() {
 		return errors.New("its settings are invalid")
 	}
 	rs.setCluster(c.hashed())
@@ -197,8 +199,10 @@ func (rs *restorer) key(k loadedKey) error {
 		return ErrTooLarge
 	case f.create == 0 || f.create > f.mod || f.mod > rs.history.oldest || f.version == 0:
 		return fmt.Errorf("key %q has impossible revisions", key)
-	case key == rs.rewritten && f.mod == rs.history.oldest:
-		rs.history.rewrite = k.rec
+	case f.mod == rs.history.oldest:
+		if i := slices.IndexFunc(rs.history.rewrite, func(r record) bool { return r.key() == key }); i >= 0 {
+			rs.history.rewrite[i] = k.rec
+		}
 	}
 	rs.countLive(k.rec, k.sum)
 	rs.addToIndex(rs.space.insert(k.hash, k.rec), f.lease)

@@ -202,7 +202,7 @@ func (sn *Snapshot) header(summary Summary) *snapshotpb.Header {
 		Baselines:           baselines,
 		LeaseTerm:           sn.others.marks.term,
 		EndedGeneration:     sn.others.marks.endedGeneration,
-		EncryptedKey:        sn.pin.history.rewrittenKey(),
+		RewrittenKeys:       sn.pin.history.rewrittenKeys(),
 	}
 }
 

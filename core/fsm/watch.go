@@ -52,11 +52,9 @@ func (s *State) Events(r Range, after Position, limit int) (events []Event, next
 		limit = defaultLimit
 	}
 	s.mu.RLock()
-	if h := &s.history; after == (Position{Revision: h.watchable()}) && after.Revision < h.oldest {
-		if after.Revision++; r.Contains(h.rewrite.key()) {
-			defer s.mu.RUnlock()
-			return []Event{{KeyValue: h.rewrite.keyValue(), Position: after}}, after, nil
-		}
+	if events, after = s.history.rewriteEvents(r, after, limit); events != nil {
+		s.mu.RUnlock()
+		return events, after, nil
 	}
 	from, skip, err := s.changeAfter(r, after)
 	if err != nil {

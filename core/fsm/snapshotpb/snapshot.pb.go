@@ -90,8 +90,9 @@ type Header struct {
 	// ended. Since version 11.
 	LeaseTerm       uint64 `protobuf:"varint,34,opt,name=lease_term,json=leaseTerm,proto3" json:"lease_term,omitempty"`
 	EndedGeneration uint64 `protobuf:"varint,35,opt,name=ended_generation,json=endedGeneration,proto3" json:"ended_generation,omitempty"`
-	// The key that the oldest revision has encrypted, if that change can still be watched. Since version 13.
-	EncryptedKey  []byte `protobuf:"bytes,36,opt,name=encrypted_key,json=encryptedKey,proto3" json:"encrypted_key,omitempty"`
+	// The keys that the oldest revision has changed, in that order, if it has encrypted one of them and can still
+	// be watched. Since version 13.
+	RewrittenKeys [][]byte `protobuf:"bytes,36,rep,name=rewritten_keys,json=rewrittenKeys,proto3" json:"rewritten_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,9 +358,9 @@ func (x *Header) GetEndedGeneration() uint64 {
 	return 0
 }
 
-func (x *Header) GetEncryptedKey() []byte {
+func (x *Header) GetRewrittenKeys() [][]byte {
 	if x != nil {
-		return x.EncryptedKey
+		return x.RewrittenKeys
 	}
 	return nil
 }
@@ -1906,7 +1907,7 @@ var File_fsm_snapshotpb_snapshot_proto protoreflect.FileDescriptor
 
 const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x8f\v\n" +
+	"\x1dfsm/snapshotpb/snapshot.proto\x12\x12keyval.snapshot.v1\x1a\x1fcommand/commandpb/command.proto\"\x91\v\n" +
 	"\x06Header\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1a\n" +
@@ -1946,8 +1947,8 @@ const file_fsm_snapshotpb_snapshot_proto_rawDesc = "" +
 	"\barchives\x18! \x03(\v2\x1a.keyval.command.v1.ArchiveR\barchives\x12\x1d\n" +
 	"\n" +
 	"lease_term\x18\" \x01(\x04R\tleaseTerm\x12)\n" +
-	"\x10ended_generation\x18# \x01(\x04R\x0fendedGeneration\x12#\n" +
-	"\rencrypted_key\x18$ \x01(\fR\fencryptedKey\"B\n" +
+	"\x10ended_generation\x18# \x01(\x04R\x0fendedGeneration\x12%\n" +
+	"\x0erewritten_keys\x18$ \x03(\fR\rrewrittenKeys\"B\n" +
 	"\vPredecessor\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +

@@ -181,5 +181,5 @@ var snapshotRows = []row{
 	{11, refuse, "Lease", "inherited_ms elapsed_ms"},
 	{11, refuse, "Restore", "access"},
 
-	{13, refuse, "Header", "encrypted_key"},
+	{13, refuse, "Header", "rewritten_keys"},
 }
