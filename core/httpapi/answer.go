@@ -22,12 +22,8 @@ import (
 //   - The leader sends a follower an answer only if both can reserve the memory at once. Otherwise the follower
 //     takes the result from its own state machine, which applies the same entry, and answers like the leader would.
 
-const (
-	// answerCopies is how often an answer is in memory on its way into a stream.
-	answerCopies = 3
-	// itemBytes estimates an item of an answer without its key and its value.
-	itemBytes = 100
-)
+// itemBytes estimates an item of an answer without its key and its value.
+const itemBytes = 100
 
 // answerSize estimates the bytes of the items in the answer to a command.
 func answerSize(steps []fsm.StepResult) (size int) {
@@ -54,7 +50,7 @@ func (m memory) reserveForwarded(result *fsm.Result) (reserved int64, ok bool) {
 	if size <= service.SmallBody {
 		return 0, true
 	}
-	return m.TryTake(answerCopies * size)
+	return m.TryTake(service.AnswerCopies * size)
 }
 
 // errWithheld means that a follower must answer a write from its own result.
@@ -71,7 +67,7 @@ func (m memory) admitAnswer(w *response, c *commandpb.Command, result *fsm.Resul
 	} else if size := answerSize(result.Steps); size > largeBody && w.isStreamResult() {
 		// An answer that has its turn waits only for its client, so the queue always moves. Waiting for free
 		// memory would not: the bodies of the waiting operations may hold it all.
-		w.answering = min(int64(answerCopies*size), m.Limit/answeringShare)
+		w.answering = min(int64(service.AnswerCopies*size), m.Limit/answeringShare)
 		_ = m.answering.Acquire(context.Background(), w.answering) // fails only if its context ends
 	}
 	return nil

@@ -49,7 +49,7 @@ func TestLargeAnswersOnStreamsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newHandler(newFake("n1"), testOptions{Memory: 1}).memory
 		m.Free.TryAcquire(m.Limit)
-		large := fsm.KeyValue{Value: fsm.ValueOf(make([]byte, m.Limit/answeringShare/answerCopies))}
+		large := fsm.KeyValue{Value: fsm.ValueOf(make([]byte, m.Limit/answeringShare/service.AnswerCopies))}
 		admitted := make(chan func(), 3)
 		admit := func(kv fsm.KeyValue) {
 			result := newRecorder()

@@ -12,7 +12,7 @@ import (
 )
 
 // While a node's disk hangs, Raft cannot save a new term, so it does not learn who leads, and the node's
-// state does not advance. The node still forwards writes, lease renewals and reads over HTTP, and sends other
+// state does not advance. The node still forwards writes, lease renewals and reads, and sends other
 // clients that wait for its state to other nodes.
 
 // stalledAfter is how long a write may hang before clients stop waiting for changes. It outlasts an

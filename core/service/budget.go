@@ -15,6 +15,8 @@ const (
 	// MaxBody bounds a body regardless of the settings. Its values become one log entry, and
 	// raft-wal accepts entries of up to 64 MiB.
 	MaxBody = 48 << 20
+	// AnswerCopies is how often an answer is in memory on its way into a stream.
+	AnswerCopies = 3
 	// MemoryWait is how long a request waits for memory.
 	MemoryWait = 500 * time.Millisecond
 )

@@ -283,12 +283,18 @@ func (s *Server) forward(ctx context.Context, leader node.Peer, name string, req
 	return answer, nil
 }
 
+var errReadTooLarge = status.Error(codes.Unavailable, "this member's disk is too slow for a linearizable read, and the leader has no memory for the answer: ask another member")
+
 // Call serves a call that a follower has forwarded: see [service.Calls].
 func (s *Server) Call(ctx context.Context, from *Caller, name string, request []byte) (reply []byte, refused bool) {
 	answer, err := s.serveForwarded(withCaller(ctx, from), name, request)
-	if a, ok := answer.(*lazyAnswer); ok {
+	a, lazy := answer.(*lazyAnswer)
+	switch {
+	case lazy && a.readOnly && !s.service.Budget().TryReserve(ctx, service.AnswerCopies*a.keysSize()):
+		err = errReadTooLarge
+	case lazy:
 		reply = a.bytes()
-	} else if err == nil {
+	case err == nil:
 		reply, err = proto.Marshal(answer.(proto.Message))
 	}
 	if err != nil {

@@ -114,3 +114,36 @@ func TestForwardedAnswerCountsTowardMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestLeaderServesTheReadsOfAFollowerWithASlowDisk(t *testing.T) {
+	virtual(t, 3, func(t *testing.T, w *virtualCluster) {
+		leader, follower := w.leader(), w.follower()
+		follower.MarkCatchUp(0)
+		time.Sleep(time.Second) // until it has the log
+		leader.held.Store(true)
+		follower.held.Store(true)
+		leader.trans.Disconnect(follower.trans.LocalAddr())
+		must[any](t)(leader.Put(t.Context(), &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 64<<10)}))
+		found := func(n *virtualNode, r *pb.RangeRequest) (alone, inTxn int, err error) {
+			read, err := n.Range(t.Context(), r)
+			txn, txnErr := n.Txn(t.Context(), &pb.TxnRequest{Success: []*pb.RequestOp{reading(r)}})
+			if txnErr == nil {
+				inTxn = len(txn.Responses[0].GetResponseRange().Kvs)
+			}
+			return len(read.GetKvs()), inTxn, errors.Join(err, txnErr)
+		}
+		for _, n := range []*virtualNode{leader, follower} {
+			if alone, inTxn, err := found(n, &pb.RangeRequest{Key: []byte("k")}); alone != 1 || inTxn != 1 {
+				t.Errorf("linearizable reads at %s have found %d and %d keys, %v, want 1", n.ID(), alone, inTxn, err)
+			}
+		}
+		if alone, inTxn, err := found(follower, &pb.RangeRequest{Key: []byte("k"), Serializable: true}); alone+inTxn != 0 || err != nil {
+			t.Errorf("serializable reads have found %d and %d keys, %v, want the follower's own state", alone, inTxn, err)
+		}
+		budget := leader.server.service.Budget()
+		budget.Reserve(t.Context(), int(budget.Limit))
+		if alone, inTxn, err := found(follower, &pb.RangeRequest{Key: []byte("k")}); alone+inTxn != 0 || !errors.Is(err, errReadTooLarge) {
+			t.Errorf("without memory at the leader, reads have found %d and %d keys, %v, want %v", alone, inTxn, err, errReadTooLarge)
+		}
+	})
+}

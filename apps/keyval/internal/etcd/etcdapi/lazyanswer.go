@@ -18,8 +18,9 @@ import (
 // own memory, and a packed one is unpacked only when the connection takes it. So a slow reader holds
 // little memory, however much it has asked for.
 type lazyAnswer struct {
-	message proto.Message
-	keys    map[proto.Message][]fsm.KeyValue // by the message that lacks them
+	message  proto.Message
+	keys     map[proto.Message][]fsm.KeyValue // by the message that lacks them
+	readOnly bool                             // its call has changed nothing, so it may still be refused
 }
 
 // handle calls handler, or for the calls that may return keys, the method that returns a *[lazyAnswer].

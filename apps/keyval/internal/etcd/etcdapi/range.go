@@ -62,7 +62,7 @@ func (s *Server) serveRange(ctx context.Context, r *pb.RangeRequest) (*lazyAnswe
 	if err := checkRange(r); err != nil {
 		return nil, err
 	}
-	if err := s.barrier(ctx, r.Serializable); err != nil {
+	if err := s.barrierOrLeader(ctx, r.Serializable); err != nil {
 		return nil, err
 	}
 	keys := rangeOf(r.Key, r.RangeEnd)
@@ -73,7 +73,9 @@ func (s *Server) serveRange(ctx context.Context, r *pb.RangeRequest) (*lazyAnswe
 	if err != nil {
 		return nil, err
 	}
-	return lazily(answer.RangeResponse, answer.items), nil
+	a := lazily(answer.RangeResponse, answer.items)
+	a.readOnly = true
+	return a, nil
 }
 
 // readWithRetry calls read, and retries if the newest revision is compacted during the read.
@@ -95,6 +97,17 @@ func (s *Server) barrier(ctx context.Context, serializable bool) error {
 	}
 	_, err := s.service.ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadLinearizable})
 	return err
+}
+
+// barrierOrLeader is barrier for a read that can be forwarded. A follower with a very slow disk is ready, so it must not
+// refuse the read. Its error makes the leader serve that.
+func (s *Server) barrierOrLeader(ctx context.Context, serializable bool) error {
+	if !serializable && s.node.HeldByDisk() {
+		if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() {
+			return &node.NotLeaderError{Leader: leader}
+		}
+	}
+	return s.barrier(ctx, serializable)
 }
 
 // hasCaughtUp reports whether the node has applied all that was committed when it started. That stays

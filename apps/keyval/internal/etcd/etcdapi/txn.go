@@ -20,9 +20,9 @@ func (s *Server) serveTxn(ctx context.Context, t *pb.TxnRequest) (*lazyAnswer, e
 	if err != nil {
 		return nil, err
 	}
-	carryOut := s.propose
-	if command.ReadsOnly(c.GetTxn()) {
-		if err := s.barrier(ctx, serializable(t)); err != nil {
+	carryOut, readOnly := s.propose, command.ReadsOnly(c.GetTxn())
+	if readOnly {
+		if err := s.barrierOrLeader(ctx, serializable(t)); err != nil {
 			return nil, err
 		}
 		carryOut = s.runLocally
@@ -31,7 +31,9 @@ func (s *Server) serveTxn(ctx context.Context, t *pb.TxnRequest) (*lazyAnswer, e
 	if err != nil {
 		return nil, err
 	}
-	return s.answerWhole(t, &result), nil
+	a := s.answerWhole(t, &result)
+	a.readOnly = readOnly
+	return a, nil
 }
 
 // txnCommand validates t and returns its command.

@@ -69,11 +69,19 @@ type virtualNode struct {
 	stop   func()
 	mute   atomic.Bool  // its HTTP responses to other nodes are dropped
 	sent   atomic.Int64 // bytes of those responses
+	held   atomic.Bool  // it says that its disk is very slow
 	pb.KVClient
 	pb.LeaseClient
 	locks     v3lockpb.LockClient
 	elections v3electionpb.ElectionClient
 }
+
+type heldNode struct {
+	*node.Node
+	held *atomic.Bool
+}
+
+func (n heldNode) HeldByDisk() bool { return n.held.Load() }
 
 // virtual runs f in virtual time, with a cluster of count nodes.
 func virtual(t *testing.T, count int, f func(t *testing.T, w *virtualCluster)) {
@@ -203,7 +211,7 @@ func (w *virtualCluster) open(c node.Config) *virtualNode {
 	}
 	s, h := o.start(n.Node)
 	s.Register(calls)
-	n.server = New(Config{Node: n.Node, Service: s, HTTP: h})
+	n.server = New(Config{Node: heldNode{n.Node, &n.held}, Service: s, HTTP: h})
 	web := httpapi.NewServer(n.server.Handler(h), o.Options)
 	web.Protocols = new(http.Protocols)
 	web.Protocols.SetHTTP1(true)
