@@ -2,6 +2,7 @@ package recipes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -34,7 +35,8 @@ type turn struct {
 // timeouts of all that came before it.
 const longestTurn = time.Second
 
-// take waits for the key's turn, or until one takes too long, and returns the function that ends it.
+// take waits for the key's turn, or until one takes too long, and returns the function that ends it. A caller that
+// has to wait first makes a read, so that an outage costs it only the client's timeout.
 func (ts *turns) take(ctx context.Context, key clientKey) (end func(), err error) {
 	ts.mu.Lock()
 	if ts.keys == nil {
@@ -45,6 +47,7 @@ func (ts *turns) take(ctx context.Context, key clientKey) (end func(), err error
 		t = &turn{taken: make(chan struct{}, 1)}
 		ts.keys[key] = t
 	}
+	waits := t.callers > 0
 	t.callers++
 	ts.mu.Unlock()
 	leave := func() {
@@ -52,6 +55,12 @@ func (ts *turns) take(ctx context.Context, key clientKey) (end func(), err error
 		defer ts.mu.Unlock()
 		if t.callers--; t.callers == 0 {
 			delete(ts.keys, key)
+		}
+	}
+	if waits {
+		if _, _, err := key.client.Count(ctx, client.Key(key.key)); errors.Is(err, client.ErrUnavailable) {
+			leave()
+			return nil, err
 		}
 	}
 	for {

@@ -192,7 +192,28 @@ func TestUpdatesOfOneClientTakeTurns(t *testing.T) {
 	})
 }
 
-// During an outage, a turn takes as long as the client's timeout.
+func TestUpdatesFailWithinTheTimeoutOfTheirClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &line{Store: fake.New()}
+		l.cut.Store(true)
+		c, err := client.New([]string{"a"}, client.Options{Transport: l, Timeout: time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		began := time.Now()
+		var writers sync.WaitGroup
+		for range 10 {
+			writers.Go(func() {
+				_, err := recipes.Update(t.Context(), c, "k", func([]byte, bool) ([]byte, error) { return nil, nil })
+				if !errors.Is(err, client.ErrUnavailable) || time.Since(began) != time.Second {
+					t.Errorf("got %v after %v, want %v after 1s", err, time.Since(began), client.ErrUnavailable)
+				}
+			})
+		}
+		writers.Wait()
+	})
+}
+
 func TestSlowUpdatesDoNotWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := connect(t, fake.New())
