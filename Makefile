@@ -8,6 +8,11 @@ export CLONE := $(CURDIR)
 GO      ?= go
 PACKAGE := github.com/forkbikash/keyval/apps/keyval
 
+# All targets use the settings of a release, so that each package is compiled only once, and once more for the
+# race detector. A release has no debug information, so none is produced.
+export GOFLAGS     := -trimpath -gcflags=all=-dwarf=false -ldflags=-w $(shell $(GO) env GOFLAGS)
+export CGO_ENABLED ?= 0
+
 .DEFAULT_GOAL := build
 
 # A comment with ## describes a target for daily work, and one with ### another target of this file.
@@ -20,7 +25,7 @@ help-all: ## list the other targets too: benchmarks, long proofs, packages and r
 # The program.
 
 VERSION ?= $(patsubst apps/keyval/%,%,$(shell git describe --tags --always --dirty --match 'apps/keyval/v*'))
-LINK     = $(GO) build -trimpath -buildvcs=false -ldflags '-s -w -X $(PACKAGE)/app.version=$(VERSION)'
+LINK     = $(GO) build -buildvcs=false -ldflags '-s -w -X $(PACKAGE)/app.version=$(VERSION)'
 
 build: ## build bin/keyval like a release: with its version, and without cgo
 	CGO_ENABLED=0 $(LINK) -o bin/ $(PACKAGE)

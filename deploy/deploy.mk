@@ -10,7 +10,7 @@ cross-check: ## type-check all packages and their tests for every platform, whic
 
 # Before dist/%, because make 3.81 takes the first rule that matches.
 dist/etcd/%: FORCE
-	cd tools/etcdctl && GOWORK=off CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(GO) build -trimpath -buildvcs=false -ldflags '-s -w' \
+	cd tools/etcdctl && GOWORK=off CGO_ENABLED=0 GOOS=$(*D) GOARCH=$(*F) $(GO) build -buildvcs=false -ldflags '-s -w' \
 		-o "$$CLONE/$@/" tool
 
 dist/%: FORCE

@@ -32,9 +32,6 @@ trap 'exit 1' INT TERM
 chmod 755 "$tmp" # some tests run the program as another user
 # By default, a program built with the race detector sleeps for a second before it exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
-# Without debug information, the programs that the tests build are linked in half the time.
-GOFLAGS="-ldflags=-w $("$go" env GOFLAGS)"
-export GOFLAGS
 failed=0
 
 # packages prints the directories of the files. Those with the most files start first, so that no
