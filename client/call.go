@@ -32,6 +32,7 @@ type call struct {
 	message    string      // percent-encoded
 	body       []byte
 	changes    []Range       // the keys that it may change
+	routine    bool          // see isRoutine
 	dryRun     bool          // it only reads, although it is a POST
 	idempotent bool          // serving it twice has the same effect as serving it once
 	revokes    bool          // it may revoke the caller's credential, so a retry could not learn its outcome
@@ -288,7 +289,7 @@ func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time
 		return response{}, cleartextError(e)
 	}
 	defer e.calls.Add(-1)
-	if s := c.streamTo(ctx, e, r, e.calls.Add(1) >= streamThreshold); s != nil {
+	if s := c.streamTo(ctx, e, r, e.calls.Add(1)); s != nil {
 		if a, err := c.sendOn(ctx, s, e, r, until); !errors.Is(err, mux.ErrNotStarted) {
 			return a, err
 		}

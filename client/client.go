@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/client/api/pinned"
 )
 
@@ -78,13 +79,14 @@ type Client struct {
 	pinned        bool // the token names the cluster's certificate authority
 
 	turn        atomic.Uint64 // round-robin counter for reads
+	busy        atomic.Bool   // it has had many calls in flight
 	logTurn     atomic.Uint64 // selects the endpoint that serves Log
 	logClusters seenClusters
 	leader      atomic.Pointer[leader] // nil while unknown
 	finding     sync.Mutex             // held while looking for the leader
 
 	abandoned abandonedWrites
-	probes    atomic.Pointer[scope] // of the background probes; Close ends it
+	probes    atomic.Pointer[scope] // of probes, and of streams that are being opened; Close ends it
 	state     atomic.Pointer[clusterState]
 	comparing sync.Mutex // held while finding out which cluster the endpoints belong to
 }
@@ -117,6 +119,9 @@ func New(endpoints []string, o Options) (*Client, error) {
 		}
 		if err != nil {
 			return nil, err
+		}
+		if local, is := o.Transport.(mux.Local); is && local.URL() == text {
+			e.local = local
 		}
 		c.endpoints = append(c.endpoints, e)
 	}

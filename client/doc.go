@@ -10,8 +10,8 @@
 // A client with several endpoints does not wait for a timeout when a node freezes. It pings a node
 // that is silent, and moves its calls and watches as soon as another node leads.
 //
-// Concurrent calls are multiplexed over one connection per node. For throughput, share one
-// client among goroutines and let them read and write concurrently.
+// Concurrent and recurring calls are multiplexed over one connection per node. For throughput, share
+// one client among goroutines and let them read and write concurrently.
 //
 // Every response carries the revision of the store that it reflects. A read sees every write that
 // was acknowledged before it, whichever node answers: see [ReadOption].

@@ -29,9 +29,12 @@ type endpoint struct {
 	inUse            atomic.Pointer[scope] // ends when the endpoint is abandoned
 	callers, watches waiters
 
-	calls    atomic.Int32 // in flight
-	stream   atomic.Pointer[mux.Conn]
-	noStream atomic.Int64 // no stream is opened until this time on Client.clock
+	local     mux.Local    // nil unless the node is embedded in this process
+	calls     atomic.Int32 // in flight
+	alone     atomic.Int32 // recent routine calls that have found no stream
+	lastAlone atomic.Int64 // the time of the last of them, on Client.clock
+	stream    atomic.Pointer[mux.Conn]
+	noStream  atomic.Int64 // no stream is opened until this time on Client.clock
 
 	mu      sync.Mutex
 	opening <-chan struct{} // see Client.opening; nil if no stream is being opened
@@ -63,7 +66,7 @@ func (c *Client) clock() int64 { return int64(time.Since(c.created)) }
 // next returns the endpoints round-robin, skipping those that failed.
 func (c *Client) next() *endpoint {
 	turn, count := c.turn.Add(1), uint64(len(c.endpoints))
-	if c.state.Load().session.Load() != nil { // it has been busy
+	if c.busy.Load() {
 		turn /= readsPerNode
 	}
 	var answering *endpoint

@@ -19,7 +19,7 @@ var saysWiped = api.Warning{Code: api.WarningClaimed, Wiped: true}
 func wipedNode(t *testing.T, warnings ...api.Warning) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
-		case "/cluster":
+		case "/cluster", "/stream":
 			of("empty", 0, true, anything)(w, r)
 		case "/status":
 			self := api.Node{ID: r.URL.Host, State: "leader"}

@@ -39,7 +39,7 @@ func (c *Client) Get(ctx context.Context, key string, options ...ReadOption) (Va
 		return Value{}, err
 	}
 	read := c.read(path, url.Values{}, options)
-	read.accept = api.TypeBytes
+	read.accept, read.routine = api.TypeBytes, true
 	a, err := c.do(ctx, read)
 	if missing, ok := errors.AsType[*Error](err); ok && errors.Is(err, ErrNotFound) {
 		return Value{Revision: missing.Revision}, err
@@ -163,6 +163,7 @@ func pages[P any](ctx context.Context, c *Client, path string, r Range, options 
 			return
 		}
 		read := c.read(path, r.query(), options)
+		read.routine = r.kind == oneKey && path == "/keys"
 		for {
 			var page P
 			err := c.doJSON(ctx, read, &page)
@@ -194,7 +195,9 @@ func (c *Client) Count(ctx context.Context, r Range, options ...ReadOption) (cou
 func (c *Client) countCall(r Range, options ...ReadOption) *call {
 	q := r.query()
 	q.Set("count_only", "true")
-	return c.read("/keys", q, options)
+	read := c.read("/keys", q, options)
+	read.routine = true
+	return read
 }
 
 // linearizableQuery lets a read see the client's own changes to data that has no revision.

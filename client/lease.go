@@ -57,7 +57,7 @@ func (c *Client) GrantLease(ctx context.Context, ttl time.Duration) (*Lease, err
 	for {
 		var granted api.Lease
 		sent := time.Now()
-		r := &call{method: http.MethodPost, path: "/leases", body: body}
+		r := &call{method: http.MethodPost, path: "/leases", body: body, routine: true}
 		if err := c.change(ctx, r, &granted); err != nil {
 			return nil, err
 		}
@@ -100,7 +100,7 @@ func (c *Client) RevokeLease(ctx context.Context, id string) (Written, error) {
 }
 
 func (c *Client) revoke(ctx context.Context, id string, state *clusterState) (Written, error) {
-	return c.write(ctx, &call{method: http.MethodDelete, path: leasePath(id), state: state, bound: true})
+	return c.write(ctx, &call{method: http.MethodDelete, path: leasePath(id), routine: true, state: state, bound: true})
 }
 
 // Lease returns a lease's remaining time and attached keys.
@@ -124,7 +124,7 @@ func leasePath(id string) string { return "/leases/" + url.PathEscape(id) }
 
 // renewal returns a keep-alive request, which is idempotent.
 func renewal(id string, state *clusterState) *call {
-	return &call{method: http.MethodPost, path: leasePath(id) + "/keepalive", idempotent: true, state: state, bound: true}
+	return &call{method: http.MethodPost, path: leasePath(id) + "/keepalive", idempotent: true, routine: true, state: state, bound: true}
 }
 
 // keep starts renewing a lease. It returns nil if the last renewal was sent too long ago to be

@@ -17,6 +17,8 @@ type clusterState struct {
 	clusterID atomic.Pointer[string] // nil until a node reports it
 	seen      atomic.Uint64          // the newest revision in any response
 	session   atomic.Pointer[session]
+	// keyedWrites counts the writes that have succeeded on streams without a session: see sessionWrites.
+	keyedWrites atomic.Uint64
 	// A lower bound on the number of writes with an idempotency key that the cluster has
 	// answered.
 	answered atomic.Uint64

@@ -14,30 +14,56 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 )
 
+// Calls use a node's stream in three cases:
+//
+//   - Many are in flight. They wait for the stream, or a program that starts with thousands of calls would open
+//     as many connections.
+//   - Routine calls recur. The stream is opened in the background, and only they use it: a large call would hold
+//     up the renewal of a lease.
+//   - The node is embedded in this process.
+
 const (
-	// streamThreshold is the number of concurrent calls to an endpoint at which they start to
-	// share a stream. Fewer calls are just as fast on their own.
+	// streamThreshold is the number of concurrent calls to an endpoint that are many.
 	streamThreshold = 8
+	// Calls recur once an endpoint has had recurringCalls, without a pause of recurringPause. A single command makes fewer.
+	recurringCalls = 16
+	recurringPause = time.Minute
+	// maxRoutineBody is the size of the largest routine request.
+	maxRoutineBody = 64 << 10
+	// sessionWrites is how many writes succeed on a stream before the client opens a session, which is replicated.
+	sessionWrites = 4
 
 	// openTimeout bounds the opening of a stream.
 	openTimeout = 5 * time.Second
-	// joinTimeout is how long calls wait for a stream that is being opened. Without the wait,
-	// a program that starts with thousands of calls would open as many connections.
+	// joinTimeout is how long calls wait for a stream that is being opened.
 	joinTimeout = 500 * time.Millisecond
 	// noStreamCooldown is the delay before asking an endpoint for a stream again after it
 	// offered none, because it is behind a proxy that blocks streams.
 	noStreamCooldown = time.Minute
 )
 
-// streamTo returns the stream to e, or nil. If there is none and worth is true, it opens one.
-func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, worth bool) *mux.Conn {
+// isRoutine reports whether c is a small call for a key, a transaction or a lease.
+func (c *call) isRoutine() bool {
+	return (c.routine || len(c.changes) > 0) && len(c.body) <= maxRoutineBody
+}
+
+// streamTo returns the stream to e that r should use, or nil. inFlight counts the calls to e, including r.
+func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, inFlight int32) *mux.Conn {
+	if inFlight == streamThreshold {
+		c.busy.Store(true)
+	}
+	waits := inFlight >= streamThreshold || e.local != nil
+	if !waits && !r.isRoutine() {
+		return nil
+	}
 	if s := e.stream.Load(); s != nil && !s.Ended() {
 		return s
 	}
-	if !worth || c.clock() < e.noStream.Load() || c.checkCleartext(e) != nil {
+	now := c.clock()
+	if !waits && !e.recurs(now) || now < e.noStream.Load() || c.checkCleartext(e) != nil {
 		return nil
 	}
-	if opened := c.opening(e); opened != nil {
+	if opened := c.opening(e); opened != nil && waits {
 		select {
 		case <-opened:
 		case <-cmp.Or(r.inUse, ctx).Done():
@@ -45,6 +71,14 @@ func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, worth bool)
 		}
 	}
 	return e.stream.Load()
+}
+
+// recurs counts a routine call that has found no stream, and reports whether such calls recur.
+func (e *endpoint) recurs(now int64) bool {
+	if now-e.lastAlone.Swap(now) > int64(recurringPause) {
+		e.alone.Store(0)
+	}
+	return e.alone.Add(1) >= recurringCalls
 }
 
 // opening starts to open a stream to e, unless that is in progress, and returns a channel that
@@ -57,15 +91,21 @@ func (c *Client) opening(e *endpoint) <-chan struct{} {
 		return nil
 	}
 	if e.opening == nil {
-		join, opened := context.WithTimeout(context.Background(), joinTimeout)
+		within := joinTimeout
+		if e.local != nil { // no proxy is in the way
+			within = openTimeout
+		}
+		join, opened := context.WithTimeout(context.Background(), within)
 		e.opening = join.Done()
-		go c.openStream(e, opened)
+		go c.openStream(c.probes.Load().ctx, e, opened)
 	}
 	return e.opening
 }
 
-func (c *Client) openStream(e *endpoint, opened func()) {
-	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
+// openStream opens a stream to e, unless the client is closed first.
+func (c *Client) openStream(open context.Context, e *endpoint, opened func()) {
+	defer opened()
+	ctx, cancel := context.WithTimeout(open, openTimeout)
 	defer cancel()
 	var header http.Header
 	if c.authorization != "" {
@@ -74,34 +114,49 @@ func (c *Client) openStream(e *endpoint, opened func()) {
 	s, err := mux.Open(ctx, c.transport, e.url, header)
 	switch {
 	case err == nil:
-		e.stream.Store(s)
+		k, cluster := c.state.Load(), clusterIn(s.Common())
+		k.observe(cluster, 0)
+		k.keyedWrites.Store(0) // the cluster may have evicted the last session
+		if e.stream.Store(s); k.isOther(cluster) || open.Err() != nil {
+			s.Close()
+		}
+	case e.local != nil, open.Err() != nil:
 	case errors.Is(err, mux.ErrNoStreams), ctx.Err() != nil:
 		e.noStream.Store(c.clock() + int64(noStreamCooldown))
 	default: // it cannot be reached
 		e.noStream.Store(c.clock() + int64(failureCooldown))
 	}
+	e.alone.Store(0)
 	e.mu.Lock()
+	defer e.mu.Unlock()
 	e.opening = nil
-	e.mu.Unlock()
-	opened()
-	if err != nil {
-		return
-	}
-	k, cluster := c.state.Load(), clusterIn(s.Common())
-	k.observe(cluster, 0)
-	if k.isOther(cluster) {
-		s.Close() // the next stream gets a session, once the client has switched clusters
-		return
-	}
-	if k.session.Load() != nil {
-		return
-	}
-	// Without a session, each write needs an idempotency key, which costs more.
+}
+
+// openSession opens a session on s. Without one, each write needs an idempotency key, which costs more.
+func (k *clusterState) openSession(s *mux.Conn) {
+	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
+	defer cancel()
 	var created api.Session
 	r, err := s.Do(ctx, &mux.Operation{Method: http.MethodPost, Target: "/sessions"}, time.Time{})
 	if err == nil && r.Status == http.StatusOK && api.Unmarshal(r.Body, &created) == nil {
 		k.session.CompareAndSwap(nil, &session{id: created.ID})
+	} else if err != nil || r.Status >= http.StatusTooManyRequests {
+		k.keyedWrites.Store(0)
 	}
+}
+
+// do is [mux.Conn.Do] on a stream to e. An embedded node serves a read without the connection.
+func (e *endpoint) do(ctx context.Context, s *mux.Conn, o mux.Operation, until time.Time) (mux.Result, error) {
+	if e.local != nil && o.Method == http.MethodGet {
+		switch r := e.local.Read(ctx, new(o)); {
+		case r == nil:
+		case r.Status != http.StatusOK && ctx.Err() != nil:
+			return mux.Result{}, ctx.Err()
+		default:
+			return *r, nil
+		}
+	}
+	return s.Do(ctx, &o, until)
 }
 
 // sendOn sends r to e on a stream.
@@ -114,7 +169,7 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 	if !o.Fits() {
 		return response{}, mux.ErrNotStarted
 	}
-	result, err := s.Do(ctx, &o, until)
+	result, err := e.do(ctx, s, o, until)
 	if pending, is := errors.AsType[*mux.PendingError](err); is {
 		r.unanswered = append(r.unanswered, unanswered{e, pending.Done})
 	}
@@ -127,6 +182,9 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 		r.state.observe(cluster, revisionIn(header))
 		r.state.observeAnswered(header.Get(api.HeaderAnswered))
 		return response{}, responseError(e, result.Status, header, result.Body)
+	}
+	if r.key != "" && r.state.session.Load() == nil && r.state.keyedWrites.Add(1) == sessionWrites {
+		go r.state.openSession(s)
 	}
 	a := response{body: result.Body}
 	for name, value := range result.Fields.All() {

@@ -57,7 +57,7 @@ func (t *Txn) Commit(ctx context.Context) (api.TxnResponse, error) {
 	if err != nil {
 		return done, fmt.Errorf("keyval: the transaction is not valid: %w", err)
 	}
-	commit := &call{method: http.MethodPost, path: "/txn", body: body, bound: t.bound(), changes: appendChanges(nil, &t.request)}
+	commit := &call{method: http.MethodPost, path: "/txn", body: body, bound: t.bound(), routine: true, changes: appendChanges(nil, &t.request)}
 	if t.bulk {
 		commit.path += "?bulk=true"
 	}

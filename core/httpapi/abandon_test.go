@@ -156,7 +156,7 @@ func TestAbandonedWriteIsNotSentToNextLeader(t *testing.T) {
 			}
 			n.sameTerm = true
 			n.follow(at("n1", serve(t, old, testOptions{})))
-		}, []string{deleteRequest}, []int{503}},
+		}, writes, []int{503}},
 		"this node is deposed": {func(_ *testing.T, n *failingOver) {
 			n.propose = n.losing(&node.NotLeaderError{Leader: *n.next})
 		}, writes, []int{503}},

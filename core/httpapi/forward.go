@@ -10,9 +10,11 @@ import (
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/internal/inflight"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/service"
 )
 
 // Forward specifies what a follower does with a write.
@@ -115,11 +117,8 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	if err != nil {
 		return err
 	}
-	if c.referable && result.Status == http.StatusServiceUnavailable {
-		switch problemCode(result) {
-		case api.CodeNotLeader, api.CodeNoLeader, api.CodeShuttingDown:
-			return &formerLeaderError{leader, result}
-		}
+	if c.referable && service.IsFormerLeader(result) {
+		return &formerLeaderError{leader, result}
 	}
 	if isRead(r) { // a slow client holds the response here, as it would at the leader
 		if err := h.memory.reserve(w, r, len(result.Body)); err != nil {
@@ -134,6 +133,36 @@ func (h *Handler) relay(ctx context.Context, w *response, r *http.Request, leade
 	}
 	w.relayResponse(leader, result)
 	return nil
+}
+
+// Forward implements [opstream.API].
+func (s operations) Forward(ctx context.Context, commands []*commandpb.Command, requests []mux.Operation) []opstream.Forwarded {
+	client, _ := s.h.streamDeparture(ctx)
+	leader, known := s.h.node.Leader()
+	if !known || leader.ID == s.h.node.ID() || client.abandoned(false) {
+		return nil
+	}
+	relayed := s.from.ForwardAll(ctx, leader, commands, requests)
+	if relayed == nil {
+		return nil
+	}
+	outcomes := make([]opstream.Forwarded, len(relayed))
+	for i, r := range relayed {
+		switch {
+		case r.Applied != nil:
+			outcomes[i].Applied = r.Applied
+		case r.Err != nil:
+			outcomes[i].Result = s.Fail(r.Err, nil)
+		case r.Result == nil:
+			client.abandoned(true) // the stream serves the write as if it had just arrived
+		case r.Result.Status == http.StatusOK:
+			r.Result.Fields = r.Result.Fields.With(headerNode, leader.ID)
+			outcomes[i].Result = r.Result
+		default:
+			outcomes[i].Result = s.refuse(newRecorder(), true, func(w *response) { w.relayResponse(leader, r.Result) })
+		}
+	}
+	return outcomes
 }
 
 // formerLeaderError is the response of a node that refused a forwarded request, because it no longer

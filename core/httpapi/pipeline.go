@@ -288,7 +288,7 @@ func (h *Handler) awaitRead(w *response, r *http.Request, o node.ReadOptions) (a
 		return 0, here, err
 	case o.Consistency == node.ReadStale && o.MaxStale == 0 && o.MinRevision == 0: // never waits
 		age, err = h.node.ReadBarrier(r.Context(), o)
-	case o.Consistency == node.ReadLinearizable && w.traceEnd == nil:
+	case o.Consistency == node.ReadLinearizable && w.traceEnd == nil && localUser(r) == "": // a [Shortcut] must end with its caller
 		age, err = h.service.ReadBarrier(h.readDeadline.after(h.opts.RequestTimeout), o)
 	default:
 		ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)

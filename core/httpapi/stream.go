@@ -29,6 +29,9 @@ const pathStream = "/stream"
 
 var typeOperations = []string{mux.Type}
 
+// A Shortcut serves the reads of a client in this process, whose connections also need [WithUser].
+type Shortcut = opstream.Shortcut
+
 // postStream serves a stream of operations until its client ends it, or the node does.
 func (h *Handler) postStream(w *response, r *http.Request, _ string) error {
 	conn := operationsConn{responseSink: responseSink{w, http.NewResponseController(w.ResponseWriter)}, request: r}
@@ -201,9 +204,14 @@ func (s operations) Fail(err error, with mux.Fields) *mux.Result {
 	case errors.Is(err, mux.ErrMalformed):
 		err = badRequest(api.CodeMalformedFrame, "%v; later operations were not started", err)
 	}
+	return s.refuse(rec, writes, func(w *response) { s.h.fail(w, s.stream, err) })
+}
+
+// refuse returns the error that send writes for a batched operation or for the stream, and reports it.
+func (s operations) refuse(rec *recorder, writes bool, send func(*response)) *mux.Result {
 	w := s.h.newResponse(rec, s.stream, s.from)
 	defer w.release()
-	s.h.fail(w, s.stream, err)
+	send(w)
 	if w.status >= http.StatusInternalServerError {
 		s.h.streamFailures.Add(1)
 	}

@@ -73,6 +73,7 @@ func TestStreamMatchesRequests(t *testing.T) {
 		{"DELETE", "/key/b", "", "a body"},
 		{"GET", "/key/x", "Accept: " + api.TypeBytes, ""},
 		{"GET", "/key/x?consistency=linearizable", "Accept: " + api.TypeBytes, ""},
+		{"GET", "/key/x?consistency=stale", "Accept: " + api.TypeBytes, ""},
 		{"GET", "/key/x?min_revision=1", "Accept: " + api.TypeBytes, ""},
 		{"GET", "/key/x?consistency=linearizable&min_revision=1", "Accept: " + api.TypeBytes, ""},
 		{"GET", "/key/x?consistency=linearizable&min_revision=99", "Accept: " + api.TypeBytes, ""},

@@ -53,20 +53,36 @@ func (g *groupLoads) add(hash uint64, bytes int64) int64 {
 	return min(g[0][hash%size].Add(bytes), g[1][hash/size%size].Add(bytes)) - bytes
 }
 
-func (l *Link) doInGroup(ctx context.Context, leader node.Peer, o *mux.Operation, group string) (*mux.Result, error) {
-	hash, size := maphash.String(groupSeed, group), int64(operationBytes+len(o.Target)+len(o.Fields)+len(o.Body))
-	defer l.loads.add(hash, -size)
-	before := l.loads.add(hash, size)
-	if before+size <= bulkFrom || group == kubernetes.LeasePrefix {
-		return l.do(ctx, leader, o, mainLane)
+// A load is what a write adds to its group and its lane. The zero value is none, in the main lane.
+type load struct {
+	hash  uint64 // of the group
+	size  int64
+	lane  lane
+	began time.Time // only in the bulk lane
+}
+
+// admit counts a write to a group, and chooses its lane. The caller must release the load.
+func (l *Link) admit(o *mux.Operation, group string) (load, error) {
+	w := load{hash: maphash.String(groupSeed, group), size: int64(operationBytes + len(o.Target) + len(o.Fields) + len(o.Body))}
+	before := l.loads.add(w.hash, w.size)
+	if before+w.size <= bulkFrom || group == kubernetes.LeasePrefix {
+		return w, nil
 	}
-	began := time.Now()
-	if !l.bulk.admit(size, began, before > bulkFrom) {
-		return nil, node.ErrBusy
+	if w.began = time.Now(); !l.bulk.admit(w.size, w.began, before > bulkFrom) {
+		l.loads.add(w.hash, -w.size)
+		return load{}, node.ErrBusy
 	}
-	result, err := l.do(ctx, leader, o, bulkLane)
-	l.bulk.finish(size, began, err == nil)
-	return result, err
+	w.lane = bulkLane
+	return w, nil
+}
+
+func (l *Link) release(w load, answered bool) {
+	if w.lane == bulkLane {
+		l.bulk.finish(w.size, w.began, answered)
+	}
+	if w.size > 0 {
+		l.loads.add(w.hash, -w.size)
+	}
 }
 
 // bulkQueue measures the operations in the bulk lane.

@@ -140,46 +140,80 @@ func (l *Link) Close() { l.cancel() }
 // for operations that may change something, wraps [node.ErrUnknownOutcome]. See also [WithGroup]
 // and package inorder.
 func (l *Link) Do(ctx context.Context, leader node.Peer, o *mux.Operation) (*mux.Result, error) {
-	if group, isWrite := ctx.Value(groupKey{}).(string); isWrite && inorder.FromContext(ctx) == nil {
-		return l.doInGroup(ctx, leader, o, group)
+	r, err := l.Start(ctx, leader, o).Wait(ctx)
+	// The stream may end just before it is used. The writes behind an ordered one may be on the next stream already.
+	if e, is := errors.AsType[*NotServedError](err); is && errors.Is(e.Cause, mux.ErrNotStarted) && inorder.FromContext(ctx) == nil {
+		return l.Start(ctx, leader, o).Wait(ctx)
 	}
-	return l.do(ctx, leader, o, mainLane)
+	return r, err
 }
 
-func (l *Link) do(ctx context.Context, leader node.Peer, o *mux.Operation, in lane) (*mux.Result, error) {
+// Pending is an operation that [Link.Start] has sent, or has failed to send.
+type Pending struct {
+	l      *Link
+	method string
+	load   load
+	stream *stream
+	call   mux.Call
+	err    error
+}
+
+// Start is the first half of [Link.Do]. It waits only for a stream. Call [Pending.Wait] exactly once.
+func (l *Link) Start(ctx context.Context, leader node.Peer, o *mux.Operation) (p Pending) {
+	p.l, p.method = l, o.Method
+	queued := inorder.FromContext(ctx)
+	if group, isWrite := ctx.Value(groupKey{}).(string); isWrite && queued == nil {
+		if p.load, p.err = l.admit(o, group); p.err != nil {
+			return p
+		}
+	}
+	in := p.load.lane
+	if queued == nil && l.diverts(o) {
+		in = bulkLane
+	}
+	if p.stream, p.err = l.awaitStream(ctx, leader, o, in); p.err != nil {
+		return p
+	}
+	if p.call, p.err = p.stream.start(o, queued); p.err != nil {
+		p.err = l.unreachable(leader, p.err)
+	}
+	return p
+}
+
+// awaitStream returns an open stream that can carry o.
+func (l *Link) awaitStream(ctx context.Context, leader node.Peer, o *mux.Operation, in lane) (*stream, error) {
 	if leader.HTTPAddr == "" && !l.usesPeerPort() {
 		return nil, &NotServedError{Leader: leader, Reason: NoAddress}
 	}
 	if !o.Fits() {
 		return nil, &NotServedError{Leader: leader, Reason: TooLong}
 	}
-	queued := inorder.FromContext(ctx)
-	if queued == nil && l.diverts(o) {
-		in = bulkLane
+	s := l.streamTo(leader, in)
+	select {
+	case <-s.opened:
+		return s, s.err
+	case <-ctx.Done():
+		return nil, l.unreachable(leader, ctx.Err())
 	}
-	var err error
-	for range 2 { // the stream may end just before it is used
-		s := l.streamTo(leader, in)
-		select {
-		case <-s.opened:
-		case <-ctx.Done():
-			return nil, l.unreachable(leader, ctx.Err())
-		}
-		if s.err != nil {
-			return nil, s.err
-		}
-		var r mux.Result
-		if r, err = s.send(ctx, o, queued); err == nil {
-			return &r, nil
-		}
-		if !errors.Is(err, mux.ErrNotStarted) {
-			return nil, l.unanswered(leader, o, err)
-		}
-		if queued != nil { // the writes behind it may be on the next stream already
-			break
-		}
+}
+
+// Err returns why the operation was not sent, or nil.
+func (p Pending) Err() error { return p.err }
+
+// Wait is the second half of [Link.Do].
+func (p Pending) Wait(ctx context.Context) (_ *mux.Result, err error) {
+	defer func() { p.l.release(p.load, err == nil) }()
+	if p.err != nil {
+		return nil, p.err
 	}
-	return nil, l.unreachable(leader, err)
+	r, err := p.stream.wait(ctx, p.call)
+	switch {
+	case errors.Is(err, mux.ErrNotStarted):
+		return nil, p.l.unreachable(p.stream.to, err)
+	case err != nil:
+		return nil, p.l.unanswered(p.stream.to, p.method, err)
+	}
+	return &r, nil
 }
 
 func (l *Link) unreachable(leader node.Peer, cause error) error {
@@ -187,8 +221,8 @@ func (l *Link) unreachable(leader node.Peer, cause error) error {
 }
 
 // unanswered returns the error for an operation that was sent but got no result.
-func (l *Link) unanswered(leader node.Peer, o *mux.Operation, err error) error {
-	if o.Method == http.MethodGet || o.Method == http.MethodHead {
+func (l *Link) unanswered(leader node.Peer, method string, err error) error {
+	if method == http.MethodGet || method == http.MethodHead {
 		return l.unreachable(leader, err)
 	}
 	if errors.Is(err, checkedstream.ErrDamaged) {

@@ -28,16 +28,27 @@ const (
 	divertFor   = time.Minute
 )
 
-// send is [mux.Conn.DoNotify] on an open stream, and records its progress.
-func (s *stream) send(ctx context.Context, o *mux.Operation, queued func()) (mux.Result, error) {
+// start is [mux.Conn.Start] on an open stream. It calls queued, unless that is nil, once o cannot be overtaken.
+func (s *stream) start(o *mux.Operation, queued func()) (mux.Call, error) {
 	if queued != nil && s.conn.Common()[inorder.Header] != nil {
 		o.Fields = append(mux.Fields(inorder.Field), o.Fields...)
 	} else {
 		queued = nil // an older leader could swap pipelined writes, so each waits for the one before it
 	}
 	s.pending.Add(1)
+	call, err := s.conn.Start(o, time.Time{})
+	if err != nil {
+		s.pending.Add(-1)
+	} else if queued != nil {
+		queued()
+	}
+	return call, err
+}
+
+// wait is [mux.Call.Wait], and records the stream's progress.
+func (s *stream) wait(ctx context.Context, call mux.Call) (mux.Result, error) {
 	defer s.pending.Add(-1)
-	r, err := s.conn.DoNotify(ctx, o, time.Time{}, queued)
+	r, err := call.Wait(ctx)
 	if err == nil {
 		s.silence.Store(0)
 		s.answered.Store(true)

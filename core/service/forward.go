@@ -62,6 +62,11 @@ func (c *Caller) forwardWrite(ctx context.Context, leader node.Peer, o mux.Opera
 	defer attempt.End()
 	o.Fields = attempt.Prepend(o.Fields)
 	r, err = c.Forward(ctx, leader, o)
+	return settle(ctx, attempt, r, err, w)
+}
+
+// settle returns the outcome of a write, given the leader's result or the link's error.
+func settle(ctx context.Context, attempt *inflight.Attempt, r *mux.Result, err error, w *Write) (_ *mux.Result, applied *fsm.Result, _ error) {
 	unanswered := errors.Is(err, node.ErrUnknownOutcome)
 	switch {
 	case err != nil:
@@ -165,16 +170,20 @@ func (s *Service) send(ctx context.Context, leader node.Peer, o mux.Operation) (
 		}
 	}
 	result, err := s.link.Do(ctx, leader, &o)
-	if err != nil {
+	if s.countForward(leader, err); err != nil {
 		end(0, err)
-		if s.forwards.failed.Add(1); errors.Is(err, checkedstream.ErrDamaged) {
-			s.LogDamage(leader.ID)
-		}
 		return nil, err
 	}
 	end(result.Status, nil)
-	s.forwards.answered.Add(1)
 	return result, nil
+}
+
+func (s *Service) countForward(leader node.Peer, err error) {
+	if err == nil {
+		s.forwards.answered.Add(1)
+	} else if s.forwards.failed.Add(1); errors.Is(err, checkedstream.ErrDamaged) {
+		s.LogDamage(leader.ID)
+	}
 }
 
 // LogDamage logs, at most once a minute, that the stream from or to another node was damaged.

@@ -25,6 +25,8 @@ import (
 	"github.com/forkbikash/keyval/apps/keyval/internal/server"
 	"github.com/forkbikash/keyval/apps/keyval/internal/server/hooks"
 	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/httpapi"
 )
 
 // Errors for [errors.Is], which also finds those such as syscall.EADDRINUSE.
@@ -95,8 +97,8 @@ func run(c, given Config, via *cable.Cable, stopped func()) (_ *Node, alone bool
 	}
 	cfg.NewHTTPPort, cfg.NewRaftPort, alone = c.HTTPAddr != given.HTTPAddr, c.RaftAddr != given.RaftAddr, cfg.IsAlone()
 	n := &Node{addr: cmp.Or(cfg.HTTPAdvertise, cfg.HTTPAddr), local: cfg.Local, done: make(chan struct{})}
-	transport := &http.Transport{DialContext: n.dial, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}
-	if n.client, err = client.New([]string{"http://" + n.addr}, client.Options{Transport: transport}); err != nil {
+	transport := localTransport{&http.Transport{DialContext: n.dial, MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}, &n.local.Shortcut, "http://" + n.addr}
+	if n.client, err = client.New([]string{transport.url}, client.Options{Transport: transport}); err != nil {
 		return nil, false, err
 	}
 	releaseMetrics, err := hooks.Take(c.Metrics, &cfg)
@@ -122,6 +124,17 @@ func run(c, given Config, via *cable.Cable, stopped func()) (_ *Node, alone bool
 	}()
 	return n, alone, nil
 }
+
+// localTransport is the transport of the node's own client.
+type localTransport struct {
+	*http.Transport
+	*httpapi.Shortcut
+	url string
+}
+
+var _ mux.Local = localTransport{}
+
+func (t localTransport) URL() string { return t.url }
 
 // dial connects to this node in memory. A client calls another only to ask for its status.
 func (n *Node) dial(ctx context.Context, network, addr string) (net.Conn, error) {

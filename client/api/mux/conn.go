@@ -121,24 +121,37 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 // arrived by that time, the stream ends, so that other operations need not time out too. If until is zero, the
 // deadline of ctx has that effect, and Do returns the error of ctx.
 func (c *Conn) Do(ctx context.Context, o *Operation, until time.Time) (Result, error) {
-	return c.DoNotify(ctx, o, until, nil)
-}
-
-// DoNotify is like [Conn.Do], and calls queued, unless that is nil, once the operation has its place in
-// the stream.
-func (c *Conn) DoNotify(ctx context.Context, o *Operation, until time.Time, queued func()) (Result, error) {
-	w := c.spare.Get().(*waiter)
-	if err := c.begin(o, w, until); err != nil {
+	call, err := c.Start(o, until)
+	if err != nil {
 		return Result{}, err
 	}
-	c.wake.Signal()
-	if queued != nil {
-		queued()
+	return call.Wait(ctx)
+}
+
+// A Call is an operation that has its place in a stream.
+type Call struct {
+	c      *Conn
+	w      *waiter
+	number uint64
+}
+
+// Start is the first half of [Conn.Do]. It does not block. Unless it fails, call [Call.Wait] exactly once.
+func (c *Conn) Start(o *Operation, until time.Time) (Call, error) {
+	w := c.spare.Get().(*waiter)
+	if err := c.begin(o, w, until); err != nil {
+		return Call{}, err
 	}
+	c.wake.Signal()
+	return Call{c, w, o.Number}, nil
+}
+
+// Wait is the second half of [Conn.Do].
+func (call Call) Wait(ctx context.Context) (Result, error) {
+	c, w := call.c, call.w
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-		if err := c.giveUp(o.Number, w, ctx.Err()); err != nil {
+		if err := c.giveUp(call.number, w, ctx.Err()); err != nil {
 			return Result{}, err
 		}
 		<-w.done // the result arrived anyway

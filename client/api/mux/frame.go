@@ -116,7 +116,7 @@ func (o *Operation) Fits() bool { return len(o.Method)+1+len(o.Target)+len(o.Fie
 // ReadOperation reads a frame of at most limit bytes. It returns io.EOF if the stream ends
 // between frames.
 func ReadOperation(r *bufio.Reader, limit int) (o Operation, err error) {
-	number, head, body, err := read(r, limit)
+	number, head, body, err := read(r, limit, 64<<10)
 	if err != nil {
 		return o, err
 	}
@@ -131,7 +131,7 @@ func ReadOperation(r *bufio.Reader, limit int) (o Operation, err error) {
 // ReadResult reads a frame of at most limit bytes. It returns io.EOF if the stream ends
 // between frames.
 func ReadResult(r *bufio.Reader, limit int) (res Result, err error) {
-	number, head, body, err := read(r, limit)
+	number, head, body, err := read(r, limit, limit)
 	if err != nil {
 		return res, err
 	}
@@ -150,7 +150,8 @@ func cutFields(head []byte) (line []byte, fields Fields) {
 	return head, nil
 }
 
-func read(r *bufio.Reader, limit int) (number uint64, head, body []byte, err error) {
+// read reads a frame of at most limit bytes. It allocates no more than trusted bytes before they have arrived.
+func read(r *bufio.Reader, limit, trusted int) (number uint64, head, body []byte, err error) {
 	fixed, err := r.Peek(fixedBytes)
 	if err != nil {
 		if len(fixed) > 0 {
@@ -165,17 +166,15 @@ func read(r *bufio.Reader, limit int) (number uint64, head, body []byte, err err
 		return 0, nil, nil, fmt.Errorf("%w: the head of frame %d has %d bytes, and with the body %d, of at most %d", ErrMalformed, number, inHead, size, limit)
 	}
 	_, _ = r.Discard(fixedBytes) // it is there
-	whole, err := readWhole(r, int(size))
+	whole, err := readWhole(r, int(size), trusted)
 	if err != nil {
 		return 0, nil, nil, unexpected(err)
 	}
 	return number, whole[:inHead:inHead], whole[inHead:], nil
 }
 
-// readWhole reads size bytes. It does not allocate a large size up front, because the peer may
-// never send that much.
-func readWhole(r *bufio.Reader, size int) ([]byte, error) {
-	if size <= 64<<10 {
+func readWhole(r *bufio.Reader, size, trusted int) ([]byte, error) {
+	if size <= trusted {
 		whole := make([]byte, size)
 		_, err := io.ReadFull(r, whole)
 		return whole, err

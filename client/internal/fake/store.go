@@ -56,8 +56,12 @@ func (s *Store) Replace() {
 // ServeHTTP implements [http.Handler].
 func (s *Store) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set(api.HeaderNode, "node0")
-	if r.URL.Path == "/watch" {
+	switch r.URL.Path {
+	case "/watch":
 		s.watch(w, r)
+		return
+	case "/stream":
+		http.NotFound(w, r)
 		return
 	}
 	body, _ := io.ReadAll(r.Body)

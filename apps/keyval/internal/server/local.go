@@ -23,6 +23,8 @@ type Local struct {
 	// Started is closed once the node has done all of its start that needs no other node, Served once it
 	// serves, and Stopped when [Serve] returns.
 	Started, Served, Stopped chan struct{}
+	// Shortcut serves the program's reads while it has a stream.
+	Shortcut httpapi.Shortcut
 
 	user         string
 	conns        chan net.Conn
@@ -108,7 +110,7 @@ func (s *server) serveLocal(web *http.Server) net.Listener {
 	connContext, remote := web.ConnContext, web.Handler
 	web.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
 		if _, ok := c.(localConn); ok {
-			ctx = context.WithValue(httpapi.WithUser(ctx, s.cfg.Local.user), localKey{}, true)
+			ctx = context.WithValue(httpapi.WithUser(s.cfg.Local.Shortcut.Context(ctx), s.cfg.Local.user), localKey{}, true)
 		}
 		return connContext(ctx, c)
 	}

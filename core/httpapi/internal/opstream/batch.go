@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -176,6 +175,8 @@ func parsePlainRead(o userOp, l fsm.Limits, defaultLevel node.Consistency) (key 
 	switch {
 	case named == "consistency=linearizable":
 		options.Consistency = node.ReadLinearizable
+	case query == "consistency=stale":
+		options.Consistency = node.ReadStale
 	case query != "":
 		options.Consistency, revision = cmp.Or(defaultLevel, node.ReadStale), query
 	}
@@ -248,10 +249,7 @@ func (s *stream) awaitReads(p *plainReads) {
 
 // sendReads sends the same responses as the HTTP handler would.
 func (s *stream) sendReads(p *plainReads, age time.Duration) {
-	common := mux.Fields(nil).With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, p.options.Consistency.String())
-	if p.options.Consistency == node.ReadStale && age != node.UnknownAge {
-		common = common.With(api.HeaderStale, strconv.FormatInt(age.Milliseconds(), 10))
-	}
+	common := appendReadFields(make(mux.Fields, 0, readFieldsSize), p.options.Consistency, age)
 	responses, count, refused := buffer.Get(), 0, 0
 	add := func(results []byte) []byte { return append(results, *responses...) }
 	for i := range p.keys {
@@ -261,7 +259,9 @@ func (s *stream) sendReads(p *plainReads, age time.Duration) {
 			s.serving.Go(func() { s.serve(s.ctx, &o) })
 			continue
 		}
-		*responses = s.appendRead(*responses, p.operations[i].Number, p.keys[i], common)
+		r := s.readResult(p.keys[i], common)
+		r.Number = p.operations[i].Number
+		*responses = r.Append(*responses)
 		count++
 		if len(*responses) >= buffer.MaxPooled {
 			s.finish(count, 0, add)
@@ -273,18 +273,28 @@ func (s *stream) sendReads(p *plainReads, age time.Duration) {
 	buffer.Put(responses)
 }
 
-func (s *stream) appendRead(b []byte, number uint64, key string, common mux.Fields) []byte {
+// readFieldsSize is enough for all fields of a read's result.
+const readFieldsSize = 192
+
+// appendReadFields appends the fields that all reads of a batch have.
+func appendReadFields(f mux.Fields, level node.Consistency, age time.Duration) mux.Fields {
+	f = f.With("Content-Type", api.TypeBytes).With(api.HeaderConsistency, level.String())
+	if level == node.ReadStale && age != node.UnknownAge {
+		f = f.With(api.HeaderStale, strconv.FormatInt(age.Milliseconds(), 10))
+	}
+	return f
+}
+
+// readResult reads a key. It appends to fields, and its body may share the state's memory.
+func (s *stream) readResult(key string, fields mux.Fields) mux.Result {
 	read := s.Node.Get([]byte(key))
-	var space [256]byte
-	fields := append(mux.Fields(space[:0]), common...)
 	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderRevision+": "...), read.Revision, 10)
 	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderTerm+": "...), read.Term, 10)
 	if !read.Found {
-		return s.fail(number, &NoKeyError{key}, slices.Clone(fields)).Append(b)
+		return *s.api.Fail(&NoKeyError{key}, fields)
 	}
 	fields = append(strconv.AppendUint(append(fields, "\n"+etag+`: "`...), read.ModRevision, 10), '"')
-	answer := mux.Result{Number: number, Status: http.StatusOK, Fields: fields, Body: read.Value.Bytes()}
-	return answer.Append(b)
+	return mux.Result{Status: http.StatusOK, Fields: fields, Body: read.Value.Bytes()}
 }
 
 // plainWrites is a batch of single-key puts and deletes, possibly in sessions, and calls of another
@@ -402,14 +412,18 @@ func (s *stream) servePlain(p *plainWrites) {
 	defer cancel()
 	results, err := s.Node.ProposeAll(ctx, p.commands)
 	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
-		// Nothing was changed, so the API can forward or refuse each operation.
-		s.serveEach(ordered, &p.plain)
+		// Nothing was changed, so the API can forward or refuse the operations.
+		if _, follows := errors.AsType[*node.NotLeaderError](err); follows {
+			s.forward(ctx, ordered, p)
+		} else {
+			s.serveEach(ordered, &p.plain)
+		}
 		end()
 		return
 	}
 	end()
 	s.writes.Add(uint64(len(p.operations)))
-	common := mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
+	common := s.writeFields()
 	responses, count, bytes := buffer.Get(), len(p.operations), p.bytes
 	var reserved int64
 	for i := range p.operations {
@@ -450,6 +464,11 @@ func (s *stream) fail(number uint64, err error, with mux.Fields) *mux.Result {
 	r := s.api.Fail(err, with)
 	r.Number = number
 	return r
+}
+
+// writeFields returns the fields that the results of all writes have.
+func (s *stream) writeFields() mux.Fields {
+	return mux.Fields(nil).With("Content-Type", "application/json").With(api.HeaderTerm, strconv.FormatUint(s.Node.Term(), 10))
 }
 
 // appendWritten appends the same response to a plain write as the HTTP handler would send.

@@ -90,6 +90,10 @@ type API interface {
 	// one, in the returned context, and then end is called.
 	Order(ctx context.Context, commands []*commandpb.Command) (_ context.Context, end func())
 
+	// Forward sends a batch of single-key writes that this node cannot propose to the leader. It returns their
+	// outcomes, or nil if it has sent none.
+	Forward(ctx context.Context, commands []*commandpb.Command, requests []mux.Operation) []Forwarded
+
 	// Relays reports whether the stream comes from another node, and so carries the operations of
 	// many clients.
 	Relays() bool

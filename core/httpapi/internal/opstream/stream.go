@@ -54,6 +54,7 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	defer api.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
 	st.proposals = make(chan *plainWrites)
 	st.serving.Go(st.proposeLoop)
+	detach := st.attach()
 	err := st.read()
 	close(st.proposals)
 	notify := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
@@ -62,6 +63,7 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	} else if st.stop(err); !notify { // the client is gone
 		st.cancel()
 	}
+	detach()
 	st.serving.Wait()
 	s.Memory.Release(st.reserved.Swap(0)) // operations that were read but not started
 	if notify {                           // result number 0 is about the stream itself

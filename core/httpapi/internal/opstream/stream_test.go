@@ -63,6 +63,10 @@ func (fakeAPI) Order(ctx context.Context, _ []*commandpb.Command) (context.Conte
 	return ctx, func() {}
 }
 
+func (fakeAPI) Forward(context.Context, []*commandpb.Command, []mux.Operation) []Forwarded {
+	return nil
+}
+
 func (fakeAPI) Alone(ctx context.Context, _ *mux.Operation) (context.Context, bool) {
 	return ctx, false
 }
