@@ -228,7 +228,7 @@ func (s *stream) serveReads(p *plainReads) bool {
 	}
 	taken := *p
 	*p = plainReads{options: node.ReadOptions{Consistency: p.options.Consistency}}
-	s.serving.Go(func() { s.awaitReads(&taken) })
+	s.run(func() { s.awaitReads(&taken) })
 	return true
 }
 
@@ -371,15 +371,11 @@ func (s *stream) propose(p *plainWrites) bool {
 	}
 	if s.Congested != nil && s.Congested() {
 		for _, group := range taken.byGroup() {
-			s.serving.Go(func() { s.servePlain(group) })
+			s.run(func() { s.servePlain(group) })
 		}
 		return true
 	}
-	select {
-	case s.proposals <- &taken:
-	default:
-		s.serving.Go(func() { s.servePlain(&taken) })
-	}
+	s.run(func() { s.servePlain(&taken) })
 	return true
 }
 
@@ -396,14 +392,6 @@ func (p *plainWrites) byGroup() map[string]*plainWrites {
 		g.commands, g.answers = append(g.commands, c), append(g.answers, p.answers[i])
 	}
 	return groups
-}
-
-// proposeLoop serves batches of writes one at a time, which is all that a quiet stream needs. A new
-// goroutine would have to grow its stack for each.
-func (s *stream) proposeLoop() {
-	for p := range s.proposals {
-		s.servePlain(p)
-	}
 }
 
 func (s *stream) servePlain(p *plainWrites) {

@@ -19,16 +19,17 @@ import (
 // stream is one connection. It serves its operations concurrently, each like a separate request.
 type stream struct {
 	*Server
-	api       API
-	scale     int  // of the limits on operations in flight
-	relays    bool // see API.Relays
-	conn      Conn
-	ctx       context.Context // of the operations; ends when no result can be sent
-	cancel    context.CancelFunc
-	serving   sync.WaitGroup
-	proposals chan *plainWrites // to the goroutine that runs proposeLoop, if it is idle
-	reserved  atomic.Int64      // bytes of the server's memory reserved for operation bodies
-	queued    chan struct{}     // closed once the last ordered operation cannot be overtaken; only read uses it
+	api      API
+	scale    int  // of the limits on operations in flight
+	relays   bool // see API.Relays
+	conn     Conn
+	ctx      context.Context // of the operations; ends when no result can be sent
+	cancel   context.CancelFunc
+	serving  sync.WaitGroup
+	work     chan func()   // to an idle worker; see run
+	workers  atomic.Int64  // goroutines that have offered to become one
+	reserved atomic.Int64  // bytes of the server's memory reserved for operation bodies
+	queued   chan struct{} // closed once the last ordered operation cannot be overtaken; only read uses it
 
 	mu      sync.Mutex
 	changed *sync.Cond // signals changes to the fields below
@@ -52,11 +53,10 @@ func (s *Server) Serve(ctx context.Context, conn Conn, api API) {
 	defer context.AfterFunc(st.ctx, st.wake)()
 	defer context.AfterFunc(s.ctx, func() { st.stop(ErrEnded) })()
 	defer api.AfterRevoked(func(why error) { st.stop(revokedError{why}) })()
-	st.proposals = make(chan *plainWrites)
-	st.serving.Go(st.proposeLoop)
+	st.work = make(chan func())
 	detach := st.attach()
 	err := st.read()
-	close(st.proposals)
+	close(st.work)
 	notify := errors.Is(err, ErrEnded) || errors.Is(err, ErrIdle) || errors.Is(err, mux.ErrMalformed) || errors.As(err, new(revokedError))
 	if errors.Is(err, io.EOF) { // the client waits for results
 		defer conn.AfterGone(st.ctx, st.cancel)()
@@ -117,9 +117,29 @@ func (s *stream) read() error {
 		if ordered {
 			s.startInOrder(ctx, &o)
 		} else {
-			s.serving.Go(func() { s.serve(ctx, &o) })
+			s.run(func() { s.serve(ctx, &o) })
 		}
 	}
+}
+
+// maxWorkers is how many goroutines a stream keeps for later operations.
+const maxWorkers = 16
+
+// run calls f concurrently, on an idle worker if there is one. A new goroutine would have to grow its stack, which
+// takes a seventh of a transaction's time.
+func (s *stream) run(f func()) {
+	select {
+	case s.work <- f:
+		return
+	default:
+	}
+	s.serving.Go(func() {
+		if f(); s.workers.Add(1) <= maxWorkers {
+			for f := range s.work {
+				f()
+			}
+		}
+	})
 }
 
 // startInOrder serves o once the previous ordered operation is queued for the log, or has ended.
