@@ -211,6 +211,10 @@ func (l *Lease) Detach() {
 	l.alarm.Stop()
 }
 
+// renewalInterval is the precision of a client's renewals. Those of one interval are sent together, which
+// costs the node less.
+const renewalInterval = 20 * time.Millisecond
+
 // renew renews the lease until it ends. Jitter spreads out the renewals of leases that were
 // granted together.
 func (l *Lease) renew() {
@@ -218,7 +222,8 @@ func (l *Lease) renew() {
 	took := l.ttl - time.Until(l.Until()) // by the grant, and then by the last renewal
 	for failures := 0; ; {
 		if failures == 0 {
-			sleep(l.held, time.Until(l.Until())-l.ttl*2/3-rand.N(l.ttl/12))
+			due := l.Until().Sub(l.client.created) - l.ttl*2/3 - rand.N(l.ttl/12)
+			sleep(l.held, time.Until(l.client.created.Add(due.Truncate(renewalInterval))))
 		} else {
 			// Near the deadline, a full backoff would leave no time for another attempt.
 			sleep(l.held, min(backoff(failures), max(time.Until(l.lostAt())/4, initialBackoff)))
