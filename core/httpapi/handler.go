@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
-	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -69,7 +68,7 @@ type Options struct {
 	OnLostWrite func(code string, refused bool)
 
 	// Observe is called with the route (such as /key/{key}), status and duration of each request,
-	// including stream operations that are served individually. It may be nil.
+	// including the operations on streams. It may be nil.
 	Observe func(route string, status int, took time.Duration)
 
 	// Trace traces requests across the cluster. Nil disables tracing.
@@ -159,8 +158,6 @@ type Handler struct {
 	accounts accounts
 	restorer *restorer
 
-	streamFailures atomic.Uint64 // see Activity
-
 	revisions *keptRevisions
 
 	clusterID string
@@ -179,7 +176,7 @@ func New(n Node, s *service.Service, o Options) *Handler {
 	h.memory = newMemory(s.Budget())
 	h.streams = opstream.NewServer(opstream.Config{
 		Node: batchNode{n, h}, ReadBarrier: h.batchBarrier, Consistency: h.opts.Consistency, Timeout: h.opts.RequestTimeout,
-		MaxBody: h.maxBody, Memory: h.memory.Free, Congested: n.Congested,
+		MaxBody: h.maxBody, Memory: h.memory.Free, Congested: n.Congested, Observe: h.observeBatched,
 	})
 	h.revisions = newKeptRevisions(n)
 	h.accounts = accounts{n.Access, s}

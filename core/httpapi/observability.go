@@ -65,8 +65,6 @@ type Activity struct {
 
 	// StreamWrites and StreamReads count the stream operations that were served in batches.
 	StreamWrites, StreamReads uint64
-	// StreamFailures counts those that failed with a status of 500 or above.
-	StreamFailures uint64
 
 	// Forwarded counts the forwarded requests that the leader answered, and Unforwarded those that
 	// it did not.
@@ -81,7 +79,7 @@ type Activity struct {
 func (h *Handler) Activity() Activity {
 	a := Activity{
 		Watches: h.service.Watches().Count(), WatchesBehind: h.service.Watches().Behind(),
-		RateLimited: h.service.RateLimited(), StreamFailures: h.streamFailures.Load(),
+		RateLimited: h.service.RateLimited(),
 	}
 	a.Forwarded, a.Unforwarded = h.service.Forwarded()
 	a.StreamWrites, a.StreamReads = h.streams.Batched()

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -131,6 +132,49 @@ func TestShortcutIsLimited(t *testing.T) {
 	for range 2 {
 		if r := shortcut.Read(t.Context(), rawRead("/key/a")); r.Status != http.StatusOK || during.Status != http.StatusTooManyRequests {
 			t.Errorf("got %d, and %d for a read meanwhile, want 200 and 429", r.Status, during.Status)
+		}
+	}
+}
+
+// Alerts and dashboards see the calls of a client however they are served.
+func TestEveryOperationIsObservedOnce(t *testing.T) {
+	n := withKeys(map[string]string{"a": "1"})
+	observed := make(chan string, 10)
+	o := testOptions{}
+	o.Observe = func(route string, status int, _ time.Duration) { observed <- fmt.Sprint(route, " ", status) }
+	shortcut, stream := openShortcut(t, newHandler(n, o), "root")
+	<-observed // the stream's first operation
+	check := func(o *mux.Operation, want string) {
+		t.Helper()
+		if _, err := stream.Do(t.Context(), o, time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		wants := []string{want}
+		if o.Method == http.MethodGet {
+			shortcut.Read(t.Context(), o)
+			wants = append(wants, want)
+		}
+		var got []string
+		for len(observed) > 0 {
+			got = append(got, <-observed)
+		}
+		if !slices.Equal(got, wants) {
+			t.Errorf("%s %s: got %q, want %q", o.Method, o.Target, got, wants)
+		}
+	}
+	check(rawRead("/key/a"), "/key/{key} 200")
+	check(rawRead("/key/b"), "/key/{key} 404")
+	check(rawRead("/keys"), "/keys 200")
+	check(&mux.Operation{Method: http.MethodPut, Target: "/key/a"}, "/key/{key} 200")
+	n.mu.Lock()
+	n.limits = fsm.Limits{Key: 100, Value: 100, Operations: 1, RequestsPerSecond: 1}
+	n.mu.Unlock()
+	for shortcut.Read(t.Context(), rawRead("/key/a")); <-observed != "/key/{key} 429"; {
+		shortcut.Read(t.Context(), rawRead("/key/a"))
+	}
+	for got := ""; got != "/keys 429"; got = <-observed {
+		if _, err := stream.Do(t.Context(), rawRead("/keys"), time.Time{}); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

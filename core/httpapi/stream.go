@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -133,6 +134,24 @@ func (h *Handler) batchBarrier(ctx context.Context, o node.ReadOptions) (age tim
 	return h.service.Link().ReadBarrier(ctx, o)
 }
 
+// observeBatched reports an operation that no handler has served like a request.
+func (h *Handler) observeBatched(target string, status int, took time.Duration) {
+	if h.opts.Observe == nil {
+		return
+	}
+	var route string
+	if strings.HasPrefix(target, "/key/") { // nearly all, and cheaper than parsing
+		route = "/key/{key}"
+	} else if strings.HasPrefix(target, leaderlink.PathCall+"?") {
+		route = leaderlink.PathCall
+	} else if u, err := url.ParseRequestURI(target); err == nil {
+		if res, _, err := h.find(u); err == nil {
+			route = res.path
+		}
+	}
+	h.opts.Observe(route, status, took)
+}
+
 // batchNode is the node as package opstream sees it: its batches are proposed through the service.
 type batchNode struct {
 	Node
@@ -212,9 +231,6 @@ func (s operations) refuse(rec *recorder, writes bool, send func(*response)) *mu
 	w := s.h.newResponse(rec, s.stream, s.from)
 	defer w.release()
 	send(w)
-	if w.status >= http.StatusInternalServerError {
-		s.h.streamFailures.Add(1)
-	}
 	if writes && w.code != api.CodeTooStale && !forwarded(s.stream) { // too_stale ends the stream itself
 		s.h.reportLostWrite(w)
 	}

@@ -203,7 +203,7 @@ func TestStreamedWriteThatFails(t *testing.T) {
 		}
 		wantProblem(t, r.Status, r.Fields.Header(), string(r.Body), test.status, test.code)
 	}
-	if got := h.Activity().StreamFailures + observed.Load(); got != 3 {
+	if got := observed.Load(); got != 3 {
 		t.Errorf("%d failures were counted, want each of the 3 once", got)
 	}
 }

@@ -155,10 +155,7 @@ func (s *server) countRequests(state node.Status) requestCounts {
 		c.leader = state.Leader.ID
 	}
 	c.total, c.failed = s.counts.DataRequests()
-	a := s.activity()
-	c.total += a.StreamReads + a.StreamWrites
-	c.failed += a.StreamFailures
-	c.rateLimited = a.RateLimited
+	c.rateLimited = s.activity().RateLimited
 	return c
 }
 

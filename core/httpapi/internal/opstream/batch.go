@@ -76,9 +76,13 @@ const (
 type plain struct {
 	operations []mux.Operation
 	bytes      int
+	began      time.Time // when the first arrived
 }
 
 func (p *plain) add(o *mux.Operation) {
+	if len(p.operations) == 0 {
+		p.began = time.Now()
+	}
 	p.operations = append(p.operations, *o)
 	p.bytes += len(o.Body)
 }
@@ -260,8 +264,7 @@ func (s *stream) sendReads(p *plainReads, age time.Duration) {
 			continue
 		}
 		r := s.readResult(p.keys[i], common)
-		r.Number = p.operations[i].Number
-		*responses = r.Append(*responses)
+		*responses = s.appendResult(*responses, &p.operations[i], &r, p.began)
 		count++
 		if len(*responses) >= buffer.MaxPooled {
 			s.finish(count, 0, add)
@@ -389,6 +392,7 @@ func (p *plainWrites) byGroup() map[string]*plainWrites {
 		}
 		g := groups[name]
 		g.add(&p.operations[i])
+		g.began = p.began
 		g.commands, g.answers = append(g.commands, c), append(g.answers, p.answers[i])
 	}
 	return groups
@@ -416,22 +420,26 @@ func (s *stream) servePlain(p *plainWrites) {
 	var reserved int64
 	for i := range p.operations {
 		o := &p.operations[i]
+		var r *mux.Result
 		switch {
 		case err != nil:
-			*responses = s.fail(o.Number, err, nil).Append(*responses)
+			r = s.api.Fail(err, nil)
 		case errors.Is(results[i].Err, outcome.ErrOtherTerm):
-			*responses = s.fail(o.Number, fmt.Errorf("%w: %w", node.ErrNoLeader, results[i].Err), nil).Append(*responses)
+			r = s.api.Fail(fmt.Errorf("%w: %w", node.ErrNoLeader, results[i].Err), nil)
 		case p.answers[i] != nil && results[i].Err != nil:
 			count, bytes = count-1, bytes-len(o.Body)
 			s.serving.Go(func() { s.serve(s.ctx, o) })
 		case p.answers[i] != nil:
-			r, more := p.answers[i](&results[i])
-			r.Number, reserved = o.Number, reserved+more
-			*responses = r.Append(*responses)
+			var more int64
+			r, more = p.answers[i](&results[i])
+			reserved += more
 		case results[i].Err != nil:
-			*responses = s.fail(o.Number, &RefusedError{results[i].Err, results[i].Revision}, nil).Append(*responses)
+			r = s.api.Fail(&RefusedError{results[i].Err, results[i].Revision}, nil)
 		default:
-			*responses = appendWritten(*responses, o, &results[i], common)
+			*responses = s.appendWritten(*responses, o, &results[i], common, p.began)
+		}
+		if r != nil {
+			*responses = s.appendResult(*responses, o, r, p.began)
 		}
 	}
 	s.finish(count, bytes, func(results []byte) []byte { return append(results, *responses...) })
@@ -448,10 +456,11 @@ func (s *stream) serveEach(ctx context.Context, p *plain) {
 	serving.Wait()
 }
 
-func (s *stream) fail(number uint64, err error, with mux.Fields) *mux.Result {
-	r := s.api.Fail(err, with)
-	r.Number = number
-	return r
+// appendResult appends the result of an operation that the API has not served.
+func (s *stream) appendResult(b []byte, o *mux.Operation, r *mux.Result, began time.Time) []byte {
+	s.observe(o, r.Status, began)
+	r.Number = o.Number
+	return r.Append(b)
 }
 
 // writeFields returns the fields that the results of all writes have.
@@ -460,7 +469,7 @@ func (s *stream) writeFields() mux.Fields {
 }
 
 // appendWritten appends the same response to a plain write as the HTTP handler would send.
-func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields) []byte {
+func (s *stream) appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields, began time.Time) []byte {
 	var space [256]byte
 	fields := append(mux.Fields(space[:0]), common...)
 	fields = strconv.AppendUint(append(fields, "\n"+api.HeaderRevision+": "...), r.Revision, 10)
@@ -473,8 +482,7 @@ func appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common mux.Fields)
 	if r.Repeated {
 		fields = fields.With(api.HeaderRepeated, "true")
 	}
-	answer := mux.Result{Number: o.Number, Status: http.StatusOK, Fields: fields, Body: append(body, "}\n"...)}
-	return answer.Append(b)
+	return s.appendResult(b, o, &mux.Result{Status: http.StatusOK, Fields: fields, Body: append(body, "}\n"...)}, began)
 }
 
 // Command is the command for a call of another API.

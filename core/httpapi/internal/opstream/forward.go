@@ -45,10 +45,9 @@ func (s *stream) forwardGroup(ctx, ordered context.Context, p *plainWrites) {
 		case outcomes == nil, outcomes[i] == Forwarded{}:
 			again.add(o)
 		case outcomes[i].Applied != nil:
-			*responses = appendWritten(*responses, o, outcomes[i].Applied, s.writeFields())
+			*responses = s.appendWritten(*responses, o, outcomes[i].Applied, s.writeFields(), p.began)
 		default:
-			outcomes[i].Result.Number = o.Number
-			*responses = outcomes[i].Result.Append(*responses)
+			*responses = s.appendResult(*responses, o, outcomes[i].Result, p.began)
 		}
 	}
 	answered := len(p.operations) - len(again.operations)

@@ -132,6 +132,9 @@ type Config struct {
 	// Congested is [node.Node.Congested]. It may be nil.
 	Congested func() bool
 
+	// Observe is called for each operation that gets its result without [API.Serve]. It may be nil.
+	Observe func(target string, status int, took time.Duration)
+
 	MaxBody func() int          // of an operation
 	Memory  *semaphore.Weighted // for operation bodies and results, in bytes
 }
@@ -154,6 +157,12 @@ func NewServer(c Config) *Server {
 
 // Batched returns how many writes and reads were served in batches, without [API.Serve].
 func (s *Server) Batched() (writes, reads uint64) { return s.writes.Load(), s.reads.Load() }
+
+func (s *Server) observe(o *mux.Operation, status int, began time.Time) {
+	if s.Observe != nil {
+		s.Observe(o.Target, status, time.Since(began))
+	}
+}
 
 // End ends all streams. Each first serves the operations that it has received.
 func (s *Server) End() { s.end() }

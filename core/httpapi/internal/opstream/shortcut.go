@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/node"
@@ -68,10 +69,15 @@ func (c *Shortcut) Read(ctx context.Context, o *mux.Operation) *mux.Result {
 	defer s.reading.Done()
 	defer func() { _ = recover() }() // the API has logged it, and the stream will report it
 	defer s.api.End(1)
+	var r *mux.Result
+	began := time.Now()
 	if err := s.api.Begin(); err != nil {
-		return s.api.Fail(&QuotaError{o.Method, err}, nil)
+		r = s.api.Fail(&QuotaError{o.Method, err}, nil)
+	} else {
+		r = s.readPlain(ctx, o)
 	}
-	if r := s.readPlain(ctx, o); r != nil {
+	if r != nil {
+		s.observe(o, r.Status, began)
 		return r
 	}
 	serving, cancel := context.WithCancel(s.ctx) // the values of ctx are the program's, and must not reach the API

@@ -161,7 +161,8 @@ func (s *stream) refuse(o *mux.Operation, err error) bool {
 	if !s.begin(1, len(o.Body)) {
 		return false
 	}
-	s.finish(1, len(o.Body), s.fail(o.Number, err, nil).Append)
+	r := s.api.Fail(err, nil)
+	s.finish(1, len(o.Body), func(results []byte) []byte { return s.appendResult(results, o, r, time.Now()) })
 	return true
 }
 

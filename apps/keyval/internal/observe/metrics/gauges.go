@@ -309,7 +309,7 @@ var usageGauges = []gauge{
 	one("keyval_watch_lag_revisions", "Revisions that the slowest watch has yet to process.",
 		func(l *readings) float64 { return float64(l.activity.WatchesBehind) }),
 	{
-		"keyval_stream_operations_total", "Stream operations that were served in batches, by kind. The others count as HTTP requests.",
+		"keyval_stream_operations_total", "Stream operations that were served in batches, by kind. All operations also count as HTTP requests.",
 		[]string{"kind"},
 		func(l *readings, set func(float64, ...string)) {
 			set(float64(l.activity.StreamWrites), "write")
