@@ -141,7 +141,7 @@ func TestLeaderServesTheReadsOfAFollowerWithASlowDisk(t *testing.T) {
 			t.Errorf("serializable reads have found %d and %d keys, %v, want the follower's own state", alone, inTxn, err)
 		}
 		budget := leader.server.service.Budget()
-		budget.Reserve(t.Context(), int(budget.Limit))
+		budget.Reserve(t.Context(), int(budget.Limit)-32<<10)
 		if alone, inTxn, err := found(follower, &pb.RangeRequest{Key: []byte("k")}); alone+inTxn != 0 || !errors.Is(err, errReadTooLarge) {
 			t.Errorf("without memory at the leader, reads have found %d and %d keys, %v, want %v", alone, inTxn, err, errReadTooLarge)
 		}

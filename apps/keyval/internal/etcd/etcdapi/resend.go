@@ -100,7 +100,7 @@ func leavesUnknown(reply []byte) bool {
 // suitsNextLeader reports whether a forwarded call has failed because the leader is changing, and is safe
 // to forward again.
 func suitsNextLeader(name string, err error) bool {
-	reads := name == pb.Lease_LeaseTimeToLive_FullMethodName
+	reads := name == pb.Lease_LeaseTimeToLive_FullMethodName || name == pb.KV_Range_FullMethodName
 	if !reads && name != renewCall && answerFrom[name] == nil { // it may have several steps
 		return sameStatus(err, rpctypes.ErrGRPCNoLeader)
 	}
