@@ -87,9 +87,6 @@ func (j jsonKeyValue) keyValue() (KeyValue, error) {
 	return kv, err
 }
 
-// MarshalJSON implements [json.Marshaler].
-func (kv KeyValue) MarshalJSON() ([]byte, error) { return marshal(kv.wire()) }
-
 // UnmarshalJSON implements [json.Unmarshaler].
 func (kv *KeyValue) UnmarshalJSON(b []byte) error {
 	if *kv = (KeyValue{}); scan(b, kv.scan) {

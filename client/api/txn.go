@@ -297,7 +297,10 @@ func (o Operation) MarshalJSON() ([]byte, error) {
 		return nil, err
 	}
 	j.Encoding = encode(j.Key, j.Value, j.Prefix, j.To)
-	return marshal(j)
+	if j.Txn != nil {
+		return marshal(jsonOperation{Op: o.Op, Txn: o.Txn}) // it has nothing else
+	}
+	return j.marshal(), nil
 }
 
 // UnmarshalJSON implements [json.Unmarshaler]. It rejects what no server would accept.
