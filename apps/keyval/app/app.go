@@ -28,7 +28,7 @@ func Main(p Plugs) {
 	main := process(os.Stdout, os.Stderr)
 	main.Restartable = true
 	sizing.Own()
-	sizing.DelayFirstCollection()
+	sizing.DelayCollections()
 	os.Exit(cli.Run(ctx, main, p, os.Args)) //nolint:revive // Main acts as main, also in programs with custom backends
 }
 
