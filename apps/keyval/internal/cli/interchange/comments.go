@@ -3,6 +3,7 @@ package interchange
 import (
 	"bytes"
 	"io"
+	"slices"
 )
 
 // withoutComments returns in without the comments of JSON as .NET and many editors write it.
@@ -67,6 +68,7 @@ func (f *commentFilter) fill() {
 		f.comma = -1 // don't hold white space without a limit
 	}
 	chunk, _ := f.from.Peek(f.from.Buffered()) // it reads nothing, so it cannot fail
+	f.text = slices.Grow(f.text, len(chunk))
 	counted := 0
 	for i := 0; i < len(chunk); i++ {
 		switch c := chunk[i]; {

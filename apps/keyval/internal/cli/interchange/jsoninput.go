@@ -96,7 +96,7 @@ func (in *jsonInput) value() (jsontext.Value, error) {
 // checkedValue is value for one that may never be decoded, but must not be ambiguous.
 func (in *jsonInput) checkedValue() (jsontext.Value, error) {
 	text, err := in.value()
-	if err != nil || !bytes.ContainsAny(text, `{[\`) {
+	if err != nil || text[0] != '{' && text[0] != '[' && bytes.IndexByte(text, '\\') < 0 {
 		return text, err
 	}
 	if err := jsoncheck.Check(text); err != nil {
@@ -154,6 +154,11 @@ func (in *jsonInput) name() (name string, line int, err error) {
 	}
 	line = in.lineAt(in.InputOffset())
 	b, err := unquote(text, line)
+	for _, known := range keyvalFields { // saves an allocation for each field of a record
+		if string(b) == known {
+			return known, line, err
+		}
+	}
 	return string(b), line, err
 }
 
@@ -177,7 +182,7 @@ func unquote(text jsontext.Value, line int) ([]byte, error) {
 	if bytes.IndexByte(text, '\\') < 0 { // the file is known to be UTF-8
 		return text[1 : len(text)-1], nil
 	}
-	b, err := jsontext.AppendUnquote(nil, text)
+	b, err := jsontext.AppendUnquote(make([]byte, 0, len(text)), text)
 	if err != nil {
 		return nil, refusef(line, "an escape is half of a surrogate pair") // the decoder has checked the rest
 	}

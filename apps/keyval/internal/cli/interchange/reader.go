@@ -2,6 +2,7 @@ package interchange
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -190,6 +191,10 @@ func (l *lines) now() int { return l.ended + 1 }
 
 func (l *lines) pass(text []byte) {
 	if len(text) == 0 {
+		return
+	}
+	if bytes.IndexByte(text, '\n') < 0 && bytes.IndexByte(text, '\r') < 0 { // as between most fields
+		l.afterCR = false
 		return
 	}
 	l.ended += jsoncheck.Line(text, len(text)) - 1

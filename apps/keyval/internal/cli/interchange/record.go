@@ -16,15 +16,20 @@ import (
 // useJSON is the remedy for an object that was mistaken for a record or a listing.
 const useJSON = "; if this is an object of keys and values, use -format json"
 
+var keyvalFields = []string{"key", "value", "create_revision", "mod_revision", "version", "lease", "encoding"}
+
 // recordFields lists the lowercase field names of a record in each JSON format.
 var recordFields = map[Format][]string{
-	FormatKeyval: {"key", "value", "create_revision", "mod_revision", "version", "lease", "encoding"},
+	FormatKeyval: keyvalFields,
 	FormatEtcd:   {"key", "value", "create_revision", "mod_revision", "version", "lease"},
 	FormatConsul: {"key", "value", "flags", "lockindex", "createindex", "modifyindex", "session", "namespace", "partition"},
 }
 
 // beginsRecord reports whether an object's first field has the name and type of a record field.
 func (d *document) beginsRecord(text []byte) bool {
+	if bytes.HasPrefix(text, []byte(`{"key":`)) { // as in an export
+		return true
+	}
 	ahead := &d.ahead
 	ahead.Reset(bytes.NewBuffer(text), lenient)
 	_, _ = ahead.ReadToken() // the brace
@@ -85,8 +90,9 @@ func recordFormat(fields []field, listed bool) (Format, error) {
 
 // onlyFields rejects fields that the format's records do not have.
 func onlyFields(fields []field, f Format) error {
+	known := recordFields[f]
 	for _, one := range fields {
-		if !slices.Contains(recordFields[f], one.folded) {
+		if !slices.Contains(known, one.folded) {
 			return refusef(one.line, "unknown field %q", one.name)
 		}
 	}
