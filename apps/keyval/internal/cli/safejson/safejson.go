@@ -4,6 +4,7 @@
 package safejson
 
 import (
+	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -49,6 +50,10 @@ func Escape(document []byte) []byte {
 	var escaped []byte
 	copied := 0
 	for i := 0; i < len(document); {
+		if i+8 <= len(document) && belowDelete(binary.LittleEndian.Uint64(document[i:])) {
+			i += 8
+			continue
+		}
 		if document[i] < unicode.MaxASCII {
 			i++
 			continue
@@ -63,6 +68,12 @@ func Escape(document []byte) []byte {
 		return document
 	}
 	return append(escaped, document[copied:]...)
+}
+
+// belowDelete reports whether each of eight bytes is less than 0x7f.
+func belowDelete(word uint64) bool {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	return (word|(word+ones))&highs == 0
 }
 
 func isControl(r rune) bool {

@@ -19,3 +19,15 @@ func TestWriteLineMatchesEncoder(t *testing.T) {
 		}
 	}
 }
+
+// Escape skips several bytes at once, so a control character must be found at each position.
+func TestEscapeAtEachPosition(t *testing.T) {
+	for control, escaped := range map[string]string{"\x7f": `\u007f`, "\u009b": `\u009b`, "\u202e": `\u202e`, "\xff\x7f": "\xff" + `\u007f`} {
+		for n := range 17 {
+			before, after := `"`+strings.Repeat("~", n), strings.Repeat("~", 16-n)+`"`
+			if got, want := string(Escape([]byte(before+control+after))), before+escaped+after; got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+	}
+}

@@ -214,12 +214,15 @@ func writeTemp(file, target string, mode os.FileMode, write func(io.Writer) erro
 	if err != nil {
 		return "", CannotWrite(file, err)
 	}
-	to := bufio.NewWriter(&files.SyncingWriter{File: f})
+	to := bufio.NewWriterSize(&files.SyncingWriter{File: f}, outputBuffer)
 	if err := errors.Join(write(to), to.Flush(), f.Chmod(mode), f.Sync(), f.Close()); err != nil {
 		return "", errors.Join(err, os.Remove(f.Name()))
 	}
 	return f.Name(), nil
 }
+
+// outputBuffer is how many bytes of output are written at once. A pipe takes that many on Linux.
+const outputBuffer = 64 << 10
 
 // maxLinks limits a chain of symbolic links, as on Linux.
 const maxLinks = 40
