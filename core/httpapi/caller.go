@@ -77,7 +77,7 @@ func (h *Handler) sendCall(ctx context.Context, w *response, o service.Origin, n
 func (s operations) Command(o *mux.Operation) *opstream.Command {
 	name, is := callName(o)
 	if !is {
-		return nil
+		return s.renewal(o)
 	}
 	c, resp := s.from.BatchCall(name, o.Body)
 	if c == nil {

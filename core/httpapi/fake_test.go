@@ -370,3 +370,8 @@ func wantProblem(t *testing.T, status int, header http.Header, body string, want
 	}
 	return p
 }
+
+func (f *fakeNode) FindLease(id uint64) (node.Lease, bool) {
+	l, _, err := f.Lease(id)
+	return l, err == nil
+}

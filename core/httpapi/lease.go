@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/fsm"
+	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/node"
 )
 
@@ -44,12 +47,43 @@ func (h *Handler) keepLease(_ *response, _ *http.Request, arg string, _ []byte) 
 		return proposal{}, err
 	}
 	return proposal{command: command.KeepLease(id), reply: func(w *response, _ fsm.Result) error {
-		l, _, err := h.node.Lease(id)
+		body, err := h.renewed(id)
 		if err != nil {
-			return refusedCommand(err) // it was revoked since
+			return refusedCommand(err)
 		}
-		return w.sendJSON(http.StatusOK, typeJSON, wireLease(l))
+		w.send(http.StatusOK, typeJSON, body)
+		return nil
 	}}, nil
+}
+
+// renewed returns the answer to a renewal. It fails if the lease was revoked since.
+func (h *Handler) renewed(id uint64) ([]byte, error) {
+	l, found := h.node.FindLease(id)
+	if !found {
+		return nil, fsm.ErrNoLease
+	}
+	return append(appendLease(make([]byte, 0, 64), l), '\n'), nil
+}
+
+// renewal is [operations.Command] for the renewal of a lease.
+func (s operations) renewal(o *mux.Operation) *opstream.Command {
+	arg, isLease := strings.CutPrefix(o.Target, "/leases/")
+	arg, renews := strings.CutSuffix(arg, "/keepalive")
+	if !isLease || !renews || o.Method != http.MethodPost || len(o.Body) > 0 {
+		return nil
+	}
+	id, err := parseLease(arg)
+	if err != nil {
+		return nil
+	}
+	return &opstream.Command{Command: command.KeepLease(id), Answer: func(r *fsm.Result) (*mux.Result, int64) {
+		body, err := s.h.renewed(id)
+		if err != nil {
+			return s.Fail(&opstream.RefusedError{Err: err, Revision: r.Revision}, nil), 0
+		}
+		fields := make(mux.Fields, 0, 96).With(contentType, typeJSON[0]).With(headerRevision, strconv.FormatUint(r.Revision, 10))
+		return &mux.Result{Status: http.StatusOK, Fields: fields.With(headerTerm, strconv.FormatUint(s.h.node.Term(), 10)), Body: body}, 0
+	}}
 }
 
 func deleteLease(_ *response, _ *http.Request, arg string, _ []byte) (proposal, error) {

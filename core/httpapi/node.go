@@ -20,6 +20,7 @@ type Node interface {
 	GetAt(key []byte, revision uint64) (node.Read, error)
 	AllLeases() iter.Seq[node.Lease]
 	Lease(id uint64) (l node.Lease, keys []string, err error)
+	FindLease(id uint64) (l node.Lease, found bool)
 	Propose(ctx context.Context, c *commandpb.Command) (fsm.Result, error)
 	Congested() bool
 	HeldByDisk() bool

@@ -27,7 +27,7 @@ import (
 
 // batches holds the plain operations that arrived together, by kind.
 type batches struct {
-	writes              plainWrites
+	writes, renewals    plainWrites // renewals need no log entry, unless they share one with a write
 	stale, linearizable plainReads
 }
 
@@ -57,7 +57,8 @@ func (g *batches) take(o userOp, l fsm.Limits, defaultLevel node.Consistency) bo
 
 // flush serves each batch in g that is full, or every batch if all is true.
 func (s *stream) flush(g *batches, all bool) bool {
-	return (!all && !g.writes.full() || s.propose(&g.writes)) &&
+	return (!all && !g.renewals.full() || s.propose(&g.renewals)) &&
+		(!all && !g.writes.full() || s.propose(&g.writes)) &&
 		(!all && !g.linearizable.full() || s.serveReads(&g.linearizable)) &&
 		(!all && !g.stale.full() || s.serveReads(&g.stale))
 }
@@ -129,7 +130,7 @@ func (s *stream) gather(pending *batches, o *mux.Operation, l fsm.Limits) bool {
 }
 
 func (s *stream) takeOne(pending *batches, o userOp, l fsm.Limits) bool {
-	return pending.take(o, l, s.Consistency) || pending.writes.takeCall(o, s.api)
+	return pending.take(o, l, s.Consistency) || pending.takeCall(o, s.api)
 }
 
 var traceFields = [][]byte{[]byte("\nTraceparent: "), []byte("\nTracestate: ")}
@@ -300,8 +301,8 @@ func (s *stream) readResult(key string, fields mux.Fields) mux.Result {
 	return mux.Result{Status: http.StatusOK, Fields: fields, Body: read.Value.Bytes()}
 }
 
-// plainWrites is a batch of single-key puts and deletes, possibly in sessions, and calls of another
-// API.
+// plainWrites is a batch of renewals, or one of single-key puts and deletes, possibly in sessions, and calls of
+// another API.
 type plainWrites struct {
 	plain
 	commands []*commandpb.Command
@@ -403,8 +404,8 @@ func (s *stream) servePlain(p *plainWrites) {
 	ctx, cancel := context.WithTimeout(ordered, s.Timeout)
 	defer cancel()
 	results, err := s.Node.ProposeAll(ctx, p.commands)
-	if err != nil && !errors.Is(err, node.ErrUnknownOutcome) && ctx.Err() == nil {
-		// Nothing was changed, so the API can forward or refuse the operations.
+	repeatable := !errors.Is(err, node.ErrUnknownOutcome) || p.commands[0].GetKeepLease() != nil
+	if err != nil && repeatable && ctx.Err() == nil { // the API can forward or refuse the operations
 		if _, follows := errors.AsType[*node.NotLeaderError](err); follows {
 			s.forward(ctx, ordered, p)
 		} else {
@@ -485,7 +486,7 @@ func (s *stream) appendWritten(b []byte, o *mux.Operation, r *fsm.Result, common
 	return s.appendResult(b, o, &mux.Result{Status: http.StatusOK, Fields: fields, Body: append(body, "}\n"...)}, began)
 }
 
-// Command is the command for a call of another API.
+// Command is the command for a renewal, or for a call of another API.
 type Command struct {
 	*commandpb.Command
 	// Answer builds the result of the call. It is not called for a refused command: since that
@@ -498,7 +499,7 @@ type answerFunc = func(r *fsm.Result) (_ *mux.Result, reserved int64)
 
 // takeCall adds o if it is a call that maps to one command. A transaction needs a tag, or its answer may have to
 // wait for memory.
-func (p *plainWrites) takeCall(o userOp, by API) bool {
+func (g *batches) takeCall(o userOp, by API) bool {
 	if len(o.fields) > 0 {
 		return false
 	}
@@ -506,6 +507,10 @@ func (p *plainWrites) takeCall(o userOp, by API) bool {
 	if c == nil || c.GetTxn() != nil && o.tag == (inflight.Tag{}) {
 		return false
 	}
-	p.append(o, c.Command, c.Answer)
+	if c.GetKeepLease() != nil {
+		g.renewals.append(o, c.Command, c.Answer)
+	} else {
+		g.writes.append(o, c.Command, c.Answer)
+	}
 	return true
 }

@@ -175,3 +175,41 @@ type tracing struct {
 func (a tracing) Alone(ctx context.Context, _ *mux.Operation) (context.Context, bool) {
 	return context.WithValue(ctx, a.key, true), true
 }
+
+type renewingAPI struct{ fakeAPI }
+
+func (renewingAPI) Command(*mux.Operation) *Command {
+	return &Command{Command: command.KeepLease(1), Answer: func(*fsm.Result) (*mux.Result, int64) {
+		return &mux.Result{Status: http.StatusOK, Body: []byte("renewed")}, 0
+	}}
+}
+
+// renewing is a leader whose proposals report how many commands they have.
+type renewing struct {
+	fakeNode
+	sizes chan int
+	err   error
+}
+
+func (n renewing) ProposeAll(_ context.Context, commands []*commandpb.Command) ([]fsm.Result, error) {
+	n.sizes <- len(commands)
+	return make([]fsm.Result, len(commands)), n.err
+}
+
+// Renewals have a batch of their own, so that they wait for no disk. They are safe to repeat.
+func TestRenewals(t *testing.T) {
+	for err, want := range map[error]string{nil: "renewed", node.ErrUnknownOutcome: "served"} {
+		leader := renewing{sizes: make(chan int, 3), err: err}
+		served := func(context.Context, *mux.Operation) *mux.Result {
+			return &mux.Result{Status: http.StatusOK, Body: []byte("served")}
+		}
+		got := answersTo(t, leader, renewingAPI{served}, []mux.Operation{
+			{Number: 1, Method: "POST", Target: "/leases/1/keepalive"},
+			{Number: 2, Method: "PUT", Target: "/key/a"},
+			{Number: 3, Method: "POST", Target: "/leases/1/keepalive"},
+		})
+		if got[1] != want || got[3] != want || got[2] == "served" || len(leader.sizes) != 2 {
+			t.Errorf("after %v: got %v and %d proposals, want %q for the renewals, and 2", err, got, len(leader.sizes), want)
+		}
+	}
+}

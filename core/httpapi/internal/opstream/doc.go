@@ -3,7 +3,7 @@
 // client/api/mux has the framing and the client side.
 //
 // A [Server] bounds the number and size of a stream's operations in flight, and coalesces results
-// into one write. Single-key writes and reads that arrive together are served in batches, and a
-// follower forwards a batch of writes whole. The stream's [API] serves all other operations and
-// formats every error, so that operations get the same responses as requests.
+// into one write. Single-key writes, reads and lease renewals that arrive together are served in
+// batches, and a follower forwards a batch of writes whole. The stream's [API] serves all other
+// operations and formats every error, so that operations get the same responses as requests.
 package opstream

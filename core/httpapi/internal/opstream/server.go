@@ -97,8 +97,8 @@ type API interface {
 	// Relays reports whether the stream comes from another node, and so carries the operations of
 	// many clients.
 	Relays() bool
-	// Command returns the command for an operation that forwards the call of another API, or nil if
-	// Serve must serve it. The command is batched with plain writes.
+	// Command returns the command for an operation that renews a lease or forwards the call of another
+	// API, or nil if Serve must serve it. The command is batched.
 	Command(o *mux.Operation) *Command
 	// Alone reports whether to serve an operation individually so that it can be traced, and
 	// returns the context to serve it in.

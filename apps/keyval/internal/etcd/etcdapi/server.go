@@ -44,8 +44,6 @@ const storageVersion = "3.7.0"
 type Node interface {
 	httpapi.Node
 
-	FindLease(id uint64) (l node.Lease, found bool)
-
 	Replayed() bool
 	StoredStatus(ctx context.Context) (node.Status, error)
 	StoredView(ctx context.Context) (*fsm.View, error)
