@@ -102,7 +102,7 @@ var permissions = []struct {
 	},
 	{
 		needs: NeedsStream,
-		http:  []string{"POST /stream"},
+		http:  []string{"POST /stream", "POST /watch"},
 	},
 	{
 		needs: NeedsMembers,

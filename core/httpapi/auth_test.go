@@ -213,6 +213,11 @@ func TestStreamLosesRights(t *testing.T) {
 
 // A watch ends when its permission is revoked, and sends no later changes.
 func TestWatchLosesRights(t *testing.T) {
+	t.Run("lone", func(t *testing.T) { testWatchLosesRights(t, false) })
+	t.Run("shared", func(t *testing.T) { testWatchLosesRights(t, true) })
+}
+
+func testWatchLosesRights(t *testing.T, shared bool) {
 	for name, c := range map[string]struct {
 		sends  string
 		lose   *commandpb.Command
@@ -235,7 +240,13 @@ func TestWatchLosesRights(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.Header = headerOf(s.bearer[c.sends])
-			resp, err := http.DefaultClient.Do(r)
+			transport := http.DefaultTransport
+			if shared {
+				streams := &sharing{RoundTripper: transport}
+				defer streams.close()
+				transport = streams
+			}
+			resp, err := transport.RoundTrip(r)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -349,6 +360,7 @@ func TestWhoMayMakeEachCall(t *testing.T) {
 		{"ben", "POST", "/sessions", ""},
 		{"ben", "DELETE", "/sessions/99", ""},
 		{"ben", "POST", "/stream", ""},
+		{"ben", "POST", "/watch", ""},
 		{"anna", "GET", "/watch?prefix=a&since=0&wait=1ms", ""},
 		{"root", "GET", "/watch?key=b&since=0&wait=1ms", ""},
 		{"root", "GET", "/watch?prefix=&since=0&wait=1ms", ""},

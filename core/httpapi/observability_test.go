@@ -305,7 +305,7 @@ func TestOnlyRoutineWritesAreNotAudited(t *testing.T) {
 	want := []string{
 		"/archives POST", "/call POST", "/key POST", "/key/{key} DELETE", "/key/{key} PUT", "/keys DELETE",
 		"/leases POST", "/leases/{id} DELETE", "/leases/{id}/keepalive POST", "/restore/{id} DELETE", "/restore/{id} PUT",
-		"/sessions POST", "/sessions/{id} DELETE", "/stream POST", "/token-use POST", "/txn POST",
+		"/sessions POST", "/sessions/{id} DELETE", "/stream POST", "/token-use POST", "/txn POST", "/watch POST",
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		t.Errorf("got\n%q, want\n%q", got, want)

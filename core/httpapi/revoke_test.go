@@ -28,7 +28,7 @@ import (
 type virtual struct {
 	*secured
 	handler   *Handler
-	transport *http.Transport
+	transport http.RoundTripper
 	token     uint64                // that useToken has made
 	outdated  atomic.Pointer[error] // why the rules may be outdated; nil if they are current
 	removed   atomic.Bool           // the node whose requests have the header Node
@@ -84,6 +84,9 @@ func (g *virtual) useToken(t testing.TB, kind commandpb.Token_Kind) (header stri
 	return header
 }
 
+// headerShare makes open send a watch on a stream.
+const headerShare = "Share"
+
 // open sends a request and reads the response slowly. The channel receives its text when it ends.
 func (g *virtual) open(t *testing.T, request, headers string) <-chan string {
 	method, target, _ := strings.Cut(request, " ")
@@ -97,10 +100,16 @@ func (g *virtual) open(t *testing.T, request, headers string) <-chan string {
 	if method == http.MethodPost {
 		r.Body = silent
 	}
+	transport := g.transport
+	if r.Header[headerShare] != nil {
+		streams := &sharing{RoundTripper: transport}
+		t.Cleanup(streams.close)
+		transport = streams
+	}
 	ended := make(chan string, 1)
 	go func() {
 		var text strings.Builder
-		resp, err := g.transport.RoundTrip(r)
+		resp, err := transport.RoundTrip(r)
 		if err == nil {
 			defer resp.Body.Close() //nolint:errcheck // it was only read
 		}
@@ -139,6 +148,8 @@ var idleRequests = map[string]struct{ request, headers string }{
 	"EventSource": {"GET /watch?prefix=a", "\nAccept: text/event-stream"},
 	"long poll":   {"GET /watch?prefix=a&wait=10m", ""},
 	"stream":      {"POST /stream", ""},
+	"no watches":  {"POST /watch", ""},
+	"shared":      {"GET /watch?prefix=a", "\n" + headerShare + ": 1"},
 }
 
 func eachProtocol(t *testing.T, name string, test func(*testing.T, *virtual)) {
@@ -211,7 +222,7 @@ func TestIdleRequestsEndWithAccess(t *testing.T) {
 				g.change(t, command.DeleteUser("ben")) // which concerns others
 				wantOpen(t, ended, time.Second)
 				l.lose(t, g)
-				if l.ofKeys && use == "stream" { // its operations are refused: see TestStreamLosesRights
+				if l.ofKeys && strings.HasPrefix(u.request, "POST") { // its operations are refused: see TestStreamLosesRights
 					wantOpen(t, ended, time.Second)
 					return
 				}
@@ -273,7 +284,7 @@ func TestOutdatedNodeServesOnlyDiagnosis(t *testing.T) {
 	served := map[string]bool{
 		"GET /healthz": true, "GET /readyz": true, "GET /openapi.json": true, "GET /login": true, "GET /encryption": true,
 		"GET /status": true, "GET /cluster": true, "GET /overview": true, "GET /timeline": true, "GET /metrics": true, "GET /diagnostics": true,
-		"POST /stream": true, // which ends at once, or refuses each operation
+		"POST /stream": true, "POST /watch": true, // which end at once, or refuse each operation
 	}
 	// Requests that are well-formed enough to get as far as the node.
 	queries := map[string]string{"GET /watch": "?key=a", "DELETE /keys": "?prefix=a", "GET /diff": "?since_revision=0", "POST /revert": "?key=a", "DELETE /history": "?key=a", "PUT /restore/{id}": "?offset=0", "PUT /quotas": "?prefix=a", "DELETE /quotas": "?prefix=a", "DELETE /archives": "?name=a"}

@@ -160,7 +160,7 @@ func (h *Handler) newRoutes() routes {
 			"/compact":  {post: write(h, pathArg, h.readJSON, postCompact), headers: idempotent},
 			"/sessions": {post: change(h, noBody, postSession), headers: keyed, routine: methods},
 			pathStream:  {post: h.postStream, routine: methods},
-			pathWatch:   {get: h.getWatch, params: watchParams},
+			pathWatch:   {get: h.getWatch, post: h.postWatch, params: watchParams, routine: methods},
 		},
 	}
 	maps.Copy(r.fixed, h.clusterRoutes())

@@ -173,6 +173,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 		{"PUT", "/key/c", "Keyval-Session: 2/1/0", "1"},
 		{"DELETE", "/sessions/2", "Idempotency-Key: j", ""},
 		{"POST", "/stream", "", ""},
+		{"POST", "/watch", "", ""},
 		{"GET", "/watch?prefix=a&since=0&wait=1m", "", ""},
 		{"GET", "/settings?consistency=leader", "", ""},
 		{"PATCH", "/settings", "Idempotency-Key: k", `{"max_operations":256}`},
@@ -264,7 +265,7 @@ func TestBodiesAreNotIgnored(t *testing.T) {
 			method = strings.ToUpper(method)
 			want := []string{api.CodeUnsupportedBody}
 			switch name := method + " " + path; {
-			case h.routes.named()[path].anyQuery, name == "PUT /key/{key}", name == "PUT /restore/{id}", path == pathStream:
+			case h.routes.named()[path].anyQuery, name == "PUT /key/{key}", name == "PUT /restore/{id}", path == pathStream, name == "POST /watch":
 				continue // probes, and bodies that are not JSON
 			case c.RequestBody != nil:
 				want = []string{api.CodeUnknownField, api.CodeInvalidType, api.CodeInvalidSetting, api.CodeInvalidTTL}

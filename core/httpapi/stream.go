@@ -246,16 +246,21 @@ func (s operations) requestOf(ctx context.Context, o *mux.Operation) (*http.Requ
 	if path := target.EscapedPath(); path == pathStream || path == pathWatch || path == pathBackup || path == pathLogBase {
 		return nil, badRequest(api.CodeUnsupportedOperation, "%s is not supported on a stream: send it as a separate request", path)
 	}
+	return operationRequest(ctx, s.stream, o, target), nil
+}
+
+// operationRequest returns the request that an operation on a stream stands for.
+func operationRequest(ctx context.Context, stream *http.Request, o *mux.Operation, target *url.URL) *http.Request {
 	r := &http.Request{
 		Method: o.Method, URL: target, RequestURI: o.Target, Header: o.Fields.Header(),
-		Proto: s.stream.Proto, ProtoMajor: s.stream.ProtoMajor, ProtoMinor: s.stream.ProtoMinor,
-		Host: s.stream.Host, RemoteAddr: s.stream.RemoteAddr, TLS: s.stream.TLS,
+		Proto: stream.Proto, ProtoMajor: stream.ProtoMajor, ProtoMinor: stream.ProtoMinor,
+		Host: stream.Host, RemoteAddr: stream.RemoteAddr, TLS: stream.TLS,
 		Body: io.NopCloser(bytes.NewReader(o.Body)), ContentLength: int64(len(o.Body)),
 	}
-	if by := s.stream.Header[api.HeaderForwardedBy]; by != nil {
+	if by := stream.Header[api.HeaderForwardedBy]; by != nil {
 		r.Header[api.HeaderForwardedBy] = by
 	}
-	return r.WithContext(ctx), nil
+	return r.WithContext(ctx)
 }
 
 // recorder is a ResponseWriter that buffers the result of a stream operation.

@@ -48,8 +48,27 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	if err != nil {
 		return err
 	}
+	watched, lost, err := h.joinWatch(w, r, q, &w.caller, w.caller.WatchGroup)
+	if err != nil {
+		return err
+	}
+	if q.wait > 0 {
+		defer watched.Leave()
+		return h.poll(w, r, watched, q)
+	}
+	s, err := h.newWatchStream(r, watched, q.keys, w.streamCaller(), lost)
+	if err != nil {
+		return err
+	}
+	s.respond(w, r)
+	return nil
+}
+
+// joinWatch checks that this node can serve a watch to from, and starts it in a group. If lost is not
+// nil, the client is an EventSource that has already missed changes.
+func (h *Handler) joinWatch(w *response, r *http.Request, q watchRequest, from *service.Caller, group func() *watch.Group) (_ *watch.Watch, lost *failure, err error) {
 	if err := h.service.CheckCutOff(); err != nil {
-		return h.watchFailure(err)
+		return nil, nil, h.watchFailure(err)
 	}
 	// The client may have seen a later revision on another node.
 	var after fsm.Position
@@ -59,28 +78,23 @@ func (h *Handler) getWatch(w *response, r *http.Request, _ string) error {
 	ctx, cancel := w.withTimeout(r, h.opts.RequestTimeout)
 	_, err = h.service.Link().ReadBarrier(ctx, node.ReadOptions{Consistency: node.ReadStale, MinRevision: after.Revision})
 	cancel()
-	var lost *failure // the first event for an EventSource
 	if err != nil {
 		if lost = h.watchFailure(err); lost.status != http.StatusGone || !wantsEventStream(r) {
-			return lost
+			return nil, nil, lost
 		}
 		q.since = nil
 	}
-	if err := w.caller.Allow(r.Context(), service.ToRead(q.keys)); err != nil {
-		return err
+	if err := from.Allow(r.Context(), service.ToRead(q.keys)); err != nil {
+		return nil, nil, err
 	}
-	watched, err := w.caller.WatchGroup().Join(q.keys, q.since)
+	watched, err := group().Join(q.keys, q.since)
 	if err != nil {
-		return h.watchFailure(err)
+		return nil, nil, h.watchFailure(err)
 	}
 	header := w.Header()
 	header[headerRevision] = []string{formatPosition(fsm.Position{Revision: watched.At().Revision})}
 	header[headerTerm] = []string{formatPosition(fsm.Position{Revision: h.node.Term()})}
-	if q.wait > 0 {
-		defer watched.Leave()
-		return h.poll(w, r, watched, q)
-	}
-	return h.streamWatch(w, r, watched, q.keys, lost)
+	return watched, lost, nil
 }
 
 func parseWatch(r *http.Request) (q watchRequest, err error) {
@@ -269,7 +283,7 @@ const (
 
 var typeEvents = []string{"text/event-stream"}
 
-// watchStream serves a watch as Server-Sent Events.
+// watchStream serves a watch as Server-Sent Events, in a response of its own or as a [sharedWatch].
 type watchStream struct {
 	h      *Handler
 	watch  *watch.Watch
@@ -284,9 +298,8 @@ type watchStream struct {
 	sending sync.Mutex // held for whole events
 }
 
-// streamWatch takes ownership of the watch and streams it. If lost is not nil, the client is an
-// EventSource that has already missed changes.
-func (h *Handler) streamWatch(w *response, r *http.Request, watched *watch.Watch, keys fsm.Range, lost *failure) error {
+// newWatchStream takes ownership of a watch from joinWatch, and leaves it if it fails.
+func (h *Handler) newWatchStream(r *http.Request, watched *watch.Watch, keys fsm.Range, from *service.Caller, lost *failure) (*watchStream, error) {
 	// Read once before the response starts, so that a compacted position can still get an error
 	// status.
 	first := h.chunks.Read(watched, watched.At())
@@ -294,23 +307,27 @@ func (h *Handler) streamWatch(w *response, r *http.Request, watched *watch.Watch
 	if first.Err != nil {
 		if lost = h.watchFailure(first.Err); lost.status != http.StatusGone || !resets {
 			watched.Leave()
-			return lost
+			return nil, lost
 		}
 	}
+	return &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: from}, nil
+}
+
+// respond streams the watch as the response to r.
+func (s *watchStream) respond(w *response, r *http.Request) {
 	header := w.Header()
 	header[contentType] = typeEvents
 	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering events
 	w.setCommon(header)
-	s := &watchStream{h: h, watch: watched, first: first, lost: lost, resets: resets, keys: keys, from: w.streamCaller()}
 	if r.Method != http.MethodHead {
 		if conn := hijackConn(w, r); conn != nil {
 			s.to = conn
 			s.place, w.place = w.place, ratelimit.Place{}
 			go s.serveConn(conn) // Handler.Close waits for it
-			return nil
+			return
 		}
 	}
-	defer watched.Leave()
+	defer s.leave()
 	w.WriteHeader(http.StatusOK)
 	if r.Method != http.MethodHead {
 		to := responseSink{w, http.NewResponseController(w.ResponseWriter)}
@@ -318,7 +335,6 @@ func (h *Handler) streamWatch(w *response, r *http.Request, watched *watch.Watch
 		s.to = to
 		s.serveResponse(r)
 	}
-	return nil
 }
 
 // serveResponse runs the stream on a net/http response.
@@ -340,8 +356,7 @@ func (s *watchStream) serveResponse(r *http.Request) {
 
 // serveConn runs the stream on a hijacked connection.
 func (s *watchStream) serveConn(conn *connSink) {
-	defer s.place.End()
-	defer s.watch.Leave()
+	defer s.leave()
 	s.watch.Own(conn)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	left := make(chan struct{})
@@ -363,7 +378,7 @@ func (s *watchStream) serveConn(conn *connSink) {
 
 // run sends events until the watch ends, and then the reason.
 func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
-	defer s.from.AfterRevokedOrCutOff(service.ToRead(s.keys), cancel)()
+	defer s.supervise(cancel)()
 	err := s.begin()
 	for err == nil {
 		err = s.watch.Follow(ctx, s, progressEvery)
@@ -377,12 +392,27 @@ func (s *watchStream) run(ctx context.Context, cancel context.CancelCauseFunc) {
 	open := ctx.Err() == nil // first, or a loss of access in between would look like a disconnection
 	switch lost := lostAccess(ctx); {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.Addr())
+		s.logNotReading()
 	case lost != nil:
 		s.fail(lost)
 	case open: // otherwise the client has disconnected
 		s.fail(err)
 	}
+}
+
+// leave releases the watch, and its place in the client's limits.
+func (s *watchStream) leave() {
+	s.watch.Leave()
+	s.place.End()
+}
+
+// supervise calls end once the client has lost access, or this node may be missing changes.
+func (s *watchStream) supervise(end func(why error)) (stop func()) {
+	return s.from.AfterRevokedOrCutOff(service.ToRead(s.keys), end)
+}
+
+func (s *watchStream) logNotReading() {
+	s.h.opts.Logger.Info("closed a watch: its client is not reading", "client", s.from.Addr())
 }
 
 // fail tells the client why its watch ends.
@@ -516,8 +546,7 @@ func (s *watchStream) reset(why *failure) error {
 	return s.progress(s.watch.At())
 }
 
-// sink is the destination of a stream. Its write returns once the data is sent, and takes at most
-// writeTimeout.
+// sink is the destination of a stream. Its write takes at most writeTimeout, and does not keep text.
 type sink interface{ write(text []byte) error }
 
 // responseSink writes to a net/http response.

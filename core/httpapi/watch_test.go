@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -61,9 +62,23 @@ type watched struct {
 	server  *http.Server
 	listen  *pipeListener
 	client  *http.Client
+	shared  bool // the client's watches share a stream
 }
 
+// watchBubble runs a test with GET /watch, and again with watches that share a stream.
 func watchBubble(t *testing.T, o testOptions, test func(t *testing.T, s *watched)) {
+	t.Run("lone", func(t *testing.T) { serveBubble(t, o, test) })
+	t.Run("shared", func(t *testing.T) {
+		serveBubble(t, o, func(t *testing.T, s *watched) {
+			streams := &sharing{RoundTripper: s.client.Transport}
+			defer streams.close()
+			s.client.Transport, s.shared = streams, true
+			test(t, s)
+		})
+	})
+}
+
+func serveBubble(t *testing.T, o testOptions, test func(t *testing.T, s *watched)) {
 	synctest.Test(t, func(t *testing.T) {
 		o.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 		n := newFed()
@@ -123,6 +138,21 @@ func (s *watched) watchAs(t *testing.T, query, headers string) events {
 		t.Fatalf("GET /watch?%s: got %s %s", query, resp.Status, body)
 	}
 	return events{t, resp.Body, bufio.NewReader(resp.Body)}
+}
+
+// wantRefusal checks that a watch is refused with a status.
+func (s *watched) wantRefusal(t *testing.T, query string, status int, code string) api.Problem {
+	t.Helper()
+	resp, err := s.client.Get("http://n1/watch?" + query)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close() //nolint:errcheck // it was only read
+	if resp.StatusCode == http.StatusOK {
+		t.Fatalf("GET /watch?%s is served, want %d", query, status)
+	}
+	body, _ := io.ReadAll(resp.Body)
+	return wantProblem(t, resp.StatusCode, resp.Header, string(body), status, code)
 }
 
 // next reads one event, parsed as the standard specifies.
@@ -326,8 +356,7 @@ func TestWatchOfLostHistory(t *testing.T) {
 			t.Errorf("after it: got %+v, %v, want its end", m, err)
 		}
 		for _, how := range []string{"", "&wait=1s"} {
-			w := call(s.handler, "GET", "/watch?prefix=&since=39"+how, "")
-			p := wantProblem(t, w.Code, w.Header(), w.Body.String(), 410, api.CodeCompacted)
+			p := s.wantRefusal(t, "prefix=&since=39"+how, 410, api.CodeCompacted)
 			if p.OldestRevision != 40 {
 				t.Errorf("the oldest revision: got %d, want 40", p.OldestRevision)
 			}
@@ -345,8 +374,7 @@ func TestWatchOfLostHistory(t *testing.T) {
 func TestSlowWatch(t *testing.T) {
 	watchBubble(t, testOptions{MaxWatches: 2}, func(t *testing.T, s *watched) {
 		slow, quick := s.watch(t, "key=a", ""), s.watch(t, "key=a", "")
-		w := call(s.handler, "GET", "/watch?key=a", "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeTooManyWatches)
+		s.wantRefusal(t, "key=a", 503, api.CodeTooManyWatches)
 		quick.want(progress("0", 0))
 		began := time.Now()
 		for i := range 10 {
@@ -365,10 +393,35 @@ func TestSlowWatch(t *testing.T) {
 		if now := s.handler.Activity(); now.Watches != 1 || now.WatchesBehind != 0 {
 			t.Errorf("the quick one goes on alone, and there is %+v", now)
 		}
-		if rest, _ := io.ReadAll(slow.text); strings.Contains(string(rest), "event: put") || strings.Contains(string(rest), "event: error") {
-			t.Errorf("it was sent %d bytes after it was cut", len(rest))
+		buffered := 0 // a pipe has no buffer
+		if s.shared {
+			buffered = 1 + mux.Window/(100<<10)
+		}
+		if rest, _ := io.ReadAll(slow.text); strings.Count(string(rest), "event: put") != buffered || strings.Contains(string(rest), "event: error") {
+			t.Errorf("it was sent %d bytes, want %d events", len(rest), buffered)
 		}
 		_, _ = slow.body.Close(), quick.body.Close()
+	})
+}
+
+// Each watch counts once toward the client's limits, and a refused or ended one holds no slot.
+func TestWatchesAreLimited(t *testing.T) {
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		s.limits.RequestsAtOnce = 2
+		s.wantRefusal(t, "key=", 400, api.CodeEmptyKey)
+		first, second := s.watch(t, "key=a", ""), s.watch(t, "key=b", "")
+		s.wantRefusal(t, "key=c", 429, api.CodeTooManyRequests)
+		if w := call(s.handler, "GET", "/status", ""); w.Code != 200 {
+			t.Errorf("a call got %d %s, want it served", w.Code, w.Body)
+		}
+		_ = first.body.Close()
+		time.Sleep(progressEvery)
+		_, _ = s.watch(t, "key=c", "").body.Close(), second.body.Close()
+	})
+	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		s.limits.RequestsPerSecond = 1
+		defer s.watch(t, "key=a", "").body.Close() //nolint:errcheck // it was only read
+		s.wantRefusal(t, "key=b", 429, api.CodeTooManyRequests)
 	})
 }
 
@@ -418,8 +471,7 @@ func TestLeaderlessNodeEndsWatches(t *testing.T) {
 		if m, err := stream.next(); err != nil || m.event != "error" || !strings.Contains(m.data, api.CodeNoLeader) {
 			t.Errorf("got %+v, %v, want the error %s", m, err, api.CodeNoLeader)
 		}
-		w = call(s.handler, "GET", "/watch?prefix=a", "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 503, api.CodeNoLeader)
+		s.wantRefusal(t, "prefix=a", 503, api.CodeNoLeader)
 
 		s.cutOff.Store(false)
 		again := s.watch(t, "prefix=a", "")
@@ -428,8 +480,9 @@ func TestLeaderlessNodeEndsWatches(t *testing.T) {
 	})
 }
 
-func TestBadWatches(t *testing.T) {
-	h := newHandler(newFed(), testOptions{})
+func TestBadWatches(t *testing.T) { watchBubble(t, testOptions{}, testBadWatches) }
+
+func testBadWatches(t *testing.T, s *watched) {
 	for query, want := range map[string]string{
 		"":                                 api.CodeInvalidParameter,
 		"since=1":                          api.CodeInvalidParameter,
@@ -448,10 +501,9 @@ func TestBadWatches(t *testing.T) {
 		"key=a&wait=1h":                    api.CodeInvalidParameter,
 		"key=a&timeout=1s":                 api.CodeUnsupportedParameter,
 	} {
-		w := call(h, "GET", "/watch?"+query, "")
-		wantProblem(t, w.Code, w.Header(), w.Body.String(), 400, want)
+		s.wantRefusal(t, query, 400, want)
 	}
-	if w := call(h, "HEAD", "/watch?key=a", ""); w.Code != 200 || w.Body.Len() != 0 {
+	if w := call(s.handler, "HEAD", "/watch?key=a", ""); w.Code != 200 || w.Body.Len() != 0 {
 		t.Errorf("HEAD: got %d %s", w.Code, w.Body)
 	}
 }
@@ -559,7 +611,7 @@ func TestEventSourceReconnects(t *testing.T) {
 // An EventSource that has missed changes is told so and continues. Otherwise it would request the
 // same ones forever.
 func TestEventSourceOfLostHistory(t *testing.T) {
-	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		s.SetHistoryRevisions(t, 10)
 		s.barrier = func(ctx context.Context, o node.ReadOptions) (time.Duration, error) {
 			if o.MinRevision > s.Revision() {

@@ -17,13 +17,13 @@ import (
 type Policy struct {
 	needs     access.Requirement
 	kind      ratelimit.Kind
-	unlimited bool // it is a liveness or readiness probe
+	unlimited bool // it is a liveness or readiness probe, or only carries watches, which count themselves
 	fromNodes bool // nodes make it, so it is limited only if they can be told from clients
 }
 
 // PolicyOf returns the policy of a call, named as for [access.RequirementOf].
 func PolicyOf(call string) Policy {
-	p := Policy{needs: access.RequirementOf(call), unlimited: call == "GET /healthz" || call == "GET /readyz"}
+	p := Policy{needs: access.RequirementOf(call), unlimited: call == "GET /healthz" || call == "GET /readyz" || call == "POST /watch"}
 	p.fromNodes = p.needs == access.NeedsNode || p.needs == access.NeedsMembers || call == "GET /status"
 	if call == "GET /watch" {
 		p.kind = ratelimit.Watch

@@ -4,7 +4,7 @@
 // queued for a slow one. [Chunks] encodes changes once for all watches that read them, in the API's
 // own format.
 //
-//   - Backpressure: a client holds only the chunk being sent. The HTTP API disconnects one that
+//   - Backpressure: a client holds only the chunk being sent. The HTTP API ends a watch whose client
 //     reads nothing for 10 s; the etcd API, like etcd, does not.
 //   - One goroutine serves all watches of a connection as a group. It can bring them to one
 //     revision, as etcd's progress requests require.
@@ -18,8 +18,8 @@
 //   - Accumulated changes are sent as one batch. The first change after a quiet period, and one
 //     that is about to leave the history, are sent at once.
 //   - [Limits] bound the number and the memory of the watches. No [Owner] gets all of either.
-//   - An HTTP stream takes over its connection, because the per-request state of net/http would be
-//     more than half of an idle watch's memory.
+//   - An HTTP watch that shares no connection takes its own over, because the per-request state of
+//     net/http would be more than half of an idle watch's memory.
 //
 // It knows neither HTTP nor the wire types. APIs over a node import it.
 package watch

@@ -288,6 +288,14 @@ func (h *Hub) nearCompaction(since uint64) bool {
 	return scan.NearCompaction(since)
 }
 
+// Yield ends the turn of a watch that is still behind, so that the others of its group need not wait
+// for it. It may go on reading.
+func (w *Watch) Yield() {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	w.endTurn()
+}
+
 // endTurn is called with the lock held when w has delivered, or has left.
 func (w *Watch) endTurn() {
 	if !w.reads {

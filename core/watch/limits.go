@@ -25,7 +25,7 @@ type Limits struct {
 // Owner is the client that a group's watches count against.
 type Owner struct {
 	Client any    // a comparable value, such as a user or a host
-	Conn   string // one of that client's connections
+	Conn   string // one of that client's connections; empty if only the client's share applies
 }
 
 // These estimates include what the APIs hold. BenchmarkManyWatches in etcdapi measures the first.
@@ -73,7 +73,7 @@ func (b *budget) take(o *Owner, cost usage) error {
 	}
 	if o != nil {
 		conn, client := b.conns[*o], b.clients[o.Client]
-		if !conn.within(connShare, b.free) || !client.within(clientShare, b.free) {
+		if o.Conn != "" && !conn.within(connShare, b.free) || !client.within(clientShare, b.free) {
 			return ErrOverShare
 		}
 		b.conns[*o], b.clients[o.Client] = conn.plus(cost), client.plus(cost)

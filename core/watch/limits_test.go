@@ -58,7 +58,7 @@ func TestOneClientLeavesWatchesForOthers(t *testing.T) {
 func TestMemoryBoundsWatches(t *testing.T) {
 	const memory = 1 << 20
 	h := NewHub(feedtest.New(), Limits{Watches: 1 << 30, Bytes: memory})
-	shared, owned := h.NewGroup(), h.NewGroupFor(Owner{})
+	shared, owned := h.NewGroup(), h.NewGroupFor(Owner{"a", "1"})
 	for _, tt := range []struct {
 		name     string
 		group    func() *Group

@@ -113,8 +113,7 @@ func (w *Watch) awaitTurn(ctx context.Context, d Delivery, idle *time.Timer, idl
 				return true, nil
 			}
 		case <-idle.C:
-			w.reach(fsm.Position{Revision: max(w.at.Revision, w.hub.quietUntil(w.next))})
-			if more, err := d.Quiet(w.at.Revision); err != nil || !more {
+			if more, err := d.Quiet(w.SkipQuiet()); err != nil || !more {
 				return false, err
 			}
 			idle.Reset(idleAfter)
@@ -124,6 +123,13 @@ func (w *Watch) awaitTurn(ctx context.Context, d Delivery, idle *time.Timer, idl
 			return false, ErrClosed
 		}
 	}
+}
+
+// SkipQuiet moves a waiting watch past the revisions in which its range has not changed, and returns
+// the last of them.
+func (w *Watch) SkipQuiet() (revision uint64) {
+	w.reach(fsm.Position{Revision: max(w.at.Revision, w.hub.quietUntil(w.next))})
+	return w.at.Revision
 }
 
 // Restart moves w to the current revision, skipping any undelivered changes.

@@ -11,6 +11,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/forkbikash/keyval/client/api"
 )
 
 var (
@@ -21,6 +23,16 @@ var (
 	// ErrBroken means that the stream broke and the operation's outcome is unknown.
 	ErrBroken = errors.New("the stream broke")
 )
+
+// RefusedError is the answer that has refused a watch or a stream, or has ended a stream.
+type RefusedError struct{ Result }
+
+func (e *RefusedError) Error() string {
+	if len(e.Body) > 0 {
+		return string(e.Body)
+	}
+	return fmt.Sprintf("it answered %d %s", e.Status, http.StatusText(e.Status))
+}
 
 // PendingError means that the wait for an operation has ended, although the node may still serve it.
 type PendingError struct {
@@ -54,9 +66,10 @@ type Conn struct {
 	unsent   []byte
 	sent     int // bytes of unsent that were already read
 	waiting  map[uint64]*waiter
-	spare    sync.Pool // of waiters
-	last     uint64    // number of the latest operation
-	received uint64    // count of results
+	feeds    map[uint64]*Feed // nil unless it carries watches
+	spare    sync.Pool        // of waiters
+	last     uint64           // number of the latest operation
+	received uint64           // count of results
 	closing  bool
 	ended    error
 
@@ -80,6 +93,11 @@ type waiter struct {
 // returns once a first result has arrived, because a proxy that buffers requests or responses
 // cannot carry a stream. The context applies only to opening.
 func Open(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Conn, error) {
+	return connect(ctx, t, url, "/stream", header, &Operation{Method: http.MethodGet, Target: "/healthz"})
+}
+
+// connect opens a stream at a path, and waits for the result of its first operation.
+func connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, first *Operation) (*Conn, error) {
 	c := &Conn{waiting: make(map[uint64]*waiter)}
 	c.wake = sync.NewCond(&c.mu)
 	c.spare.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
@@ -87,7 +105,7 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 	all, c.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, c.cancel)()
 	context.AfterFunc(all, c.Close) // net/http waits for the body's Read, also when it gives up
-	r, err := http.NewRequestWithContext(all, http.MethodPost, url+"/stream", body{c})
+	r, err := http.NewRequestWithContext(all, http.MethodPost, url+path, body{c})
 	if err != nil {
 		return nil, err
 	}
@@ -99,16 +117,25 @@ func Open(ctx context.Context, t http.RoundTripper, url string, header http.Head
 		return nil, err
 	}
 	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != Type {
+		refusal := &RefusedError{Result{Status: resp.StatusCode, Fields: FieldsOf(resp.Header)}}
+		if resp.Header.Get("Content-Type") == api.ProblemType {
+			refusal.Body, _ = io.ReadAll(io.LimitReader(resp.Body, maxHead)) // the status is enough
+		}
 		c.cancel()
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("%s %w: it answered %s", url, ErrNoStreams, resp.Status)
+		return nil, fmt.Errorf("%s %w: %w", url, ErrNoStreams, refusal)
 	}
 	c.common = resp.Header
 	c.idle = time.AfterFunc(idleTimeout, c.closeIfIdle)
 	c.expiry = time.AfterFunc(idleTimeout, c.expire)
 	go c.receive(resp.Body)
-	if _, err := c.Do(ctx, &Operation{Method: http.MethodGet, Target: "/healthz"}, time.Time{}); err != nil {
+	if _, err := c.Do(ctx, first, time.Time{}); err != nil {
 		c.cancel()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if errors.As(c.ended, new(*RefusedError)) { // before the operation was sent
+			return nil, c.ended
+		}
 		return nil, err
 	}
 	return c, nil
@@ -283,11 +310,14 @@ func (c *Conn) receive(from io.ReadCloser) {
 			return
 		}
 		if r.Number == 0 { // about the stream itself
-			c.end(fmt.Errorf("%w: %s", ErrNotStarted, r.Body))
+			c.end(fmt.Errorf("%w: %w", ErrNotStarted, &RefusedError{r}))
 			return
 		}
 		c.mu.Lock()
 		c.received++
+		if f := c.feeds[r.Number]; f != nil {
+			f.add(r)
+		}
 		w := c.waiting[r.Number]
 		delete(c.waiting, r.Number)
 		c.mu.Unlock()
@@ -305,6 +335,9 @@ func (c *Conn) end(err error) {
 	c.idle.Stop()
 	c.expiry.Stop()
 	c.wake.Signal()
+	for _, f := range c.feeds {
+		f.end(err)
+	}
 	for number, w := range c.waiting {
 		delete(c.waiting, number)
 		w.err = err

@@ -3,4 +3,7 @@
 // other languages.
 //
 // [Operation] and [Result] are the frames, used by both sides; [Conn] is the client side.
+//
+// POST /watch carries many watches in the same frames. A watch has many results, and a [Window] of its own.
+// [Watches] is the client side, and a [Feed] one of its watches.
 package mux

@@ -109,6 +109,8 @@ type stream struct {
 var matrixStreams = []stream{
 	{name: "/watch over HTTP/1.1", needs: canRead, run: watchEvents(http1)},
 	{name: "/watch over HTTP/2", needs: canRead, run: watchEvents(http2)},
+	{name: "shared watch over HTTP/1.1", needs: canRead, run: sharedWatchEvents(http1)},
+	{name: "shared watch over HTTP/2", needs: canRead, run: sharedWatchEvents(http2)},
 	{name: "long poll", needs: canRead, silent: true, run: longPoll},
 	{name: "/stream over HTTP/1.1", needs: canEnter, run: idleOperations(http1)},
 	{name: "/stream over HTTP/2", needs: canEnter, run: idleOperations(http2)},
@@ -256,18 +258,55 @@ func longPoll(ctx context.Context, v *visitor, _ func()) error {
 	return v.call(ctx, v.http2, http.MethodGet, "/watch?wait=10m&key="+v.key(), v.asUser(), nil, nil)
 }
 
+// openStream opens a stream at a path, and sends one GET on it.
+func (v *visitor) openStream(ctx context.Context, via *http.Transport, path string, header http.Header, target string) (*http.Response, error) {
+	// Go's HTTP/1.1 client reports a TLS alert only after the request body has ended.
+	if v.certificate != nil {
+		if err := plainGet("/healthz")(ctx, v); isAlert(err) || errors.Is(err, errClosed) {
+			return nil, err
+		}
+	}
+	first := &mux.Operation{Number: 1, Method: http.MethodGet, Target: target}
+	return v.open(ctx, via, http.MethodPost, path, header, unending(ctx, first.Append(nil)))
+}
+
+// sharedWatchEvents starts one watch on POST /watch.
+func sharedWatchEvents(via func(*visitor) *http.Transport) func(context.Context, *visitor, func()) error {
+	return func(ctx context.Context, v *visitor, opened func()) error {
+		resp, err := v.openStream(ctx, via(v), "/watch", v.asUser(), "/watch?key="+v.key())
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close() //nolint:errcheck // read-only
+		return readEvents(&sharedEvents{results: bufio.NewReader(resp.Body)}, opened)
+	}
+}
+
+// sharedEvents reads the events of the only watch of a stream. A refusal becomes an error event.
+type sharedEvents struct {
+	results *bufio.Reader
+	unread  []byte
+}
+
+func (s *sharedEvents) Read(p []byte) (int, error) {
+	if len(s.unread) == 0 {
+		result, err := mux.ReadResult(s.results, 1<<20)
+		if err != nil {
+			return 0, err
+		}
+		if s.unread = result.Body; result.Status >= http.StatusBadRequest {
+			s.unread = []byte("event: error\ndata: " + string(result.Body) + "\n")
+		}
+	}
+	n := copy(p, s.unread)
+	s.unread = s.unread[n:]
+	return n, nil
+}
+
 // idleOperations sends one operation on /stream, and then nothing.
 func idleOperations(via func(*visitor) *http.Transport) func(context.Context, *visitor, func()) error {
 	return func(ctx context.Context, v *visitor, opened func()) error {
-		// Go's HTTP/1.1 client reports a TLS alert only after the request body has ended.
-		if v.certificate != nil {
-			if err := plainGet("/healthz")(ctx, v); isAlert(err) || errors.Is(err, errClosed) {
-				return err
-			}
-		}
-		first := &mux.Operation{Number: 1, Method: http.MethodGet, Target: "/cluster"}
-		header := http.Header{"Content-Type": {mux.Type}}
-		resp, err := v.open(ctx, via(v), http.MethodPost, "/stream", header, unending(ctx, first.Append(nil)))
+		resp, err := v.openStream(ctx, via(v), "/stream", http.Header{"Content-Type": {mux.Type}}, "/cluster")
 		if err != nil {
 			return err
 		}

@@ -33,7 +33,7 @@ var protectedRoutes = map[string]string{
 	"/key": "POST", "/key/{key}": "GET PUT DELETE", "/keys": "GET DELETE", "/txn": "POST", "/compact": "POST",
 	"/history": "GET DELETE", "/diff": "GET", "/revert": "POST",
 	"/leases": "GET POST", "/leases/{id}": "GET DELETE", "/leases/{id}/keepalive": "POST",
-	"/sessions": "POST", "/sessions/{id}": "DELETE", "/stream": "POST", "/watch": "GET",
+	"/sessions": "POST", "/sessions/{id}": "DELETE", "/stream": "POST", "/watch": "GET POST",
 
 	"/usage": "GET", "/quotas": "GET PUT DELETE",
 	"/settings": "GET PATCH", "/encryption": "GET PUT", "/access": "GET PATCH",

@@ -1,0 +1,179 @@
+package mux
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+)
+
+const (
+	// Window is how many unacknowledged bytes of a watch make a node stop reading its changes.
+	Window = 256 << 10
+	// acknowledgeEvery is how many bytes a feed reads before it tells the node.
+	acknowledgeEvery = Window / 4
+
+	// A stream of watches is pinged every pingEvery, which also keeps proxies from closing it. It is
+	// broken if nothing arrives within pingTimeout of a ping.
+	pingEvery   = 15 * time.Second
+	pingTimeout = 30 * time.Second
+
+	watchPath = "/watch"
+)
+
+// Watches is the client side of POST /watch, a stream that carries watches. It is safe for concurrent use.
+type Watches struct {
+	c    *Conn
+	ping *time.Timer // guarded by c.mu
+}
+
+// newPing returns an operation that only gets a result: it ends a watch that does not exist.
+func newPing() *Operation { return &Operation{Method: http.MethodDelete, Target: watchPath} }
+
+// OpenWatches is like [Open] for a stream of watches, which stays open until it is closed or breaks.
+func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Watches, error) {
+	c, err := connect(ctx, t, url, watchPath, header, newPing())
+	if err != nil {
+		return nil, err
+	}
+	w := &Watches{c: c}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.feeds, w.ping = make(map[uint64]*Feed), time.AfterFunc(pingEvery, w.keepAlive)
+	return w, nil
+}
+
+func (w *Watches) keepAlive() {
+	_, _ = w.c.Do(context.Background(), newPing(), time.Now().Add(pingTimeout)) // which ends a silent stream
+	w.c.mu.Lock()
+	defer w.c.mu.Unlock()
+	if w.c.ended == nil && !w.c.closing {
+		w.ping.Reset(pingEvery)
+	}
+}
+
+// Ended reports whether the stream has stopped accepting watches.
+func (w *Watches) Ended() bool { return w.c.Ended() }
+
+// Common is like [Conn.Common].
+func (w *Watches) Common() http.Header { return w.c.common }
+
+// Close ends the stream and its watches.
+func (w *Watches) Close() {
+	w.c.Close()
+	w.c.Abort()
+	w.c.mu.Lock()
+	defer w.c.mu.Unlock()
+	w.ping.Stop()
+}
+
+// Start sends a GET /watch, whose head must fit in a frame. It does not wait for the node. The caller
+// must close the feed, which also ends with ctx.
+func (w *Watches) Start(ctx context.Context, o *Operation) *Feed {
+	c := w.c
+	f := &Feed{c: c}
+	f.changed.L = &c.mu
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended != nil || c.closing {
+		f.err = ErrNotStarted
+	} else {
+		c.last++
+		o.Number, f.number = c.last, c.last
+		c.feeds[f.number] = f
+		c.post(o)
+	}
+	f.stop = context.AfterFunc(ctx, func() { f.cancel(ctx.Err()) })
+	return f
+}
+
+// post sends an operation that has its number, and waits for no result. The caller must hold mu.
+func (c *Conn) post(o *Operation) {
+	c.unsent = o.Append(c.unsent)
+	c.wake.Signal()
+}
+
+// A Feed receives the events of one watch. It holds about a [Window] of them, so a slow reader never blocks the stream.
+type Feed struct {
+	c      *Conn
+	number uint64
+	stop   func() bool
+
+	// Guarded by c.mu.
+	changed sync.Cond
+	pieces  [][]byte
+	read    int // bytes that were not acknowledged yet
+	err     error
+}
+
+// add takes a result of the watch. The caller must hold c.mu.
+func (f *Feed) add(r Result) {
+	switch r.Status {
+	case http.StatusPartialContent:
+		f.pieces = append(f.pieces, r.Body)
+		f.changed.Signal()
+	case http.StatusOK:
+		f.end(io.EOF)
+	default:
+		f.end(&RefusedError{r})
+	}
+}
+
+// end makes Next fail after the pieces that have arrived. The caller must hold c.mu.
+func (f *Feed) end(err error) {
+	f.err = err
+	delete(f.c.feeds, f.number)
+	f.changed.Signal()
+}
+
+// Wait waits until the node has accepted the watch. Otherwise it returns the error of [Feed.Next].
+func (f *Feed) Wait() error {
+	f.c.mu.Lock()
+	defer f.c.mu.Unlock()
+	return f.wait()
+}
+
+func (f *Feed) wait() error {
+	for len(f.pieces) == 0 {
+		if f.err != nil {
+			return f.err
+		}
+		f.changed.Wait()
+	}
+	return nil
+}
+
+// Next returns the next piece of the watch's event stream, or io.EOF after the last. If the node has
+// refused the watch, the error is a [*RefusedError].
+func (f *Feed) Next() ([]byte, error) {
+	f.c.mu.Lock()
+	defer f.c.mu.Unlock()
+	if err := f.wait(); err != nil {
+		return nil, err
+	}
+	piece := f.pieces[0]
+	f.pieces[0], f.pieces = nil, f.pieces[1:]
+	if f.read += len(piece); f.read >= acknowledgeEvery && f.err == nil {
+		f.c.post(&Operation{Number: f.number, Method: http.MethodPatch, Target: watchPath, Body: strconv.AppendInt(nil, int64(f.read), 10)})
+		f.read = 0
+	}
+	return piece, nil
+}
+
+// Close ends the watch.
+func (f *Feed) Close() {
+	f.stop()
+	f.cancel(context.Canceled)
+}
+
+func (f *Feed) cancel(why error) {
+	f.c.mu.Lock()
+	defer f.c.mu.Unlock()
+	if f.err == nil {
+		f.c.post(&Operation{Number: f.number, Method: http.MethodDelete, Target: watchPath})
+	}
+	f.pieces = nil
+	f.end(why)
+}

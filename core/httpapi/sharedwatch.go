@@ -1,0 +1,425 @@
+package httpapi
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
+	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
+	"github.com/forkbikash/keyval/core/ratelimit"
+	"github.com/forkbikash/keyval/core/service"
+	"github.com/forkbikash/keyval/core/watch"
+)
+
+// POST /watch carries many watches in the frames of package mux. Each is a [watchStream], like the response to
+// a GET /watch. This file only replaces what such a watch gets from its own goroutine and connection: the
+// scheduling, and the backpressure.
+
+// maxStartingWatches is how many watches of a stream may wait to start before it stops reading.
+const maxStartingWatches = 4096
+
+// sharedWatches serves the watches of one stream.
+type sharedWatches struct {
+	h       *Handler
+	request *http.Request
+	common  http.Header // the stream's response headers, which results do not repeat
+	from    *service.Caller
+	group   *watch.Group
+	ctx     context.Context // ends with the stream; its cause is the reason
+	end     context.CancelCauseFunc
+	work    chan func() // for the loop
+	helpers sync.WaitGroup
+	handing sync.Mutex // held by a starting watch while it has a chunk, to bound their memory
+
+	// Only the loop uses these.
+	to       sink
+	all      map[uint64]*sharedWatch // by number, including those that are starting
+	of       map[*watch.Watch]*sharedWatch
+	behind   []*sharedWatch // have more to send, and room for it; served round-robin. Some may have ended
+	results  []byte         // waiting to be sent
+	broken   error          // why nothing more can be sent
+	lastUsed time.Time      // of the last operation
+}
+
+// sharedWatch is a watch of a stream.
+type sharedWatch struct {
+	*watchStream // nil until it has started
+	on           *sharedWatches
+	number       uint64
+	unread       int         // bytes that the client has not acknowledged
+	stalled      *time.Timer // runs while it is behind and its window is full; nil otherwise
+	stop         func()      // cancels its start, or ends its supervision
+}
+
+// postWatch serves a stream of watches until its client ends it, or the node does.
+func (h *Handler) postWatch(w *response, r *http.Request, _ string) error {
+	to := responseSink{w, http.NewResponseController(w.ResponseWriter)}
+	header := w.Header()
+	header[contentType] = typeOperations
+	header["X-Accel-Buffering"] = []string{"no"} // stops nginx from buffering events
+	w.setCommon(header)
+	s := &sharedWatches{
+		h: h, request: r, common: header.Clone(), from: w.streamCaller(), work: make(chan func()),
+		to: to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(),
+	}
+	// The client may hold as many watches as it could with a connection for each.
+	s.group = h.service.Watches().NewGroupFor(watch.Owner{Client: s.from.Client()})
+	s.ctx, s.end = context.WithCancelCause(withoutConn(context.WithoutCancel(r.Context())))
+	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request
+		header.Set("Connection", "close")
+	}
+	_ = to.control.EnableFullDuplex()           // only HTTP/1.1 needs it
+	_ = to.control.SetReadDeadline(time.Time{}) // some writers, as in tests, do not support deadlines
+	w.WriteHeader(http.StatusOK)
+	_ = to.write(nil) // sends the header; if that fails, the first result fails too
+	defer to.armDeadline()
+	defer func() {
+		s.end(nil)
+		_ = to.control.SetReadDeadline(time.Unix(1, 0)) //nolint:forbidigo // long ago by any clock
+		s.helpers.Wait()
+	}()
+	defer s.from.AfterRevoked(nil, s.end)()
+	defer s.close()
+	s.helpers.Go(func() { s.end(s.read()) })
+	s.loop()
+	return nil
+}
+
+// do makes the loop call f. It reports false if the stream has ended instead.
+func (s *sharedWatches) do(f func()) bool {
+	select {
+	case s.work <- f:
+		return true
+	case <-s.ctx.Done():
+		return false
+	}
+}
+
+// read passes on the client's operations. It returns nil if the client has left.
+func (s *sharedWatches) read() error {
+	in, starting := bufio.NewReader(s.request.Body), make(chan struct{}, maxStartingWatches)
+	for {
+		o, err := mux.ReadOperation(in, maxHeaderBytes)
+		if errors.Is(err, mux.ErrMalformed) {
+			return badRequest(api.CodeMalformedFrame, "%v", err)
+		} else if err != nil {
+			return nil
+		}
+		if o.Method == http.MethodGet {
+			starting <- struct{}{}
+		}
+		if !s.do(func() { s.handle(&o, starting) }) {
+			return nil
+		}
+	}
+}
+
+// alwaysReady is a closed channel.
+var alwaysReady = func() <-chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// loop serves all watches until the stream ends.
+func (s *sharedWatches) loop() {
+	tick := time.NewTicker(progressEvery)
+	defer tick.Stop()
+	for s.ctx.Err() == nil {
+		var more <-chan struct{}
+		if len(s.behind) > 0 {
+			more = alwaysReady
+		}
+		select {
+		case f := <-s.work:
+			f()
+			s.doWaitingWork()
+		case <-s.group.Turn():
+			for _, due := range s.group.Due() {
+				s.deliver(s.of[due])
+			}
+		case <-more:
+			w := s.behind[0]
+			if s.behind[0], s.behind = nil, s.behind[1:]; s.all[w.number] == w {
+				s.deliver(w)
+			}
+		case <-tick.C:
+			s.reportProgress()
+		case <-s.h.service.Watches().Ended():
+			s.end(watch.ErrClosed)
+		case <-s.ctx.Done():
+		}
+		s.flush()
+	}
+}
+
+// doWaitingWork lets a burst of operations share a flush, without delaying events for long.
+func (s *sharedWatches) doWaitingWork() {
+	for range 64 {
+		select {
+		case f := <-s.work:
+			f()
+		default:
+			return
+		}
+	}
+}
+
+// handle serves an operation. A GET has taken a place in starting.
+func (s *sharedWatches) handle(o *mux.Operation, starting <-chan struct{}) {
+	s.lastUsed = time.Now()
+	w := s.all[o.Number]
+	read, err := strconv.ParseUint(string(o.Body), 10, 31)
+	switch {
+	case o.Method == http.MethodGet && w == nil && o.Number != 0:
+		ctx, cancel := context.WithCancel(s.ctx)
+		w = &sharedWatch{on: s, number: o.Number, stop: cancel}
+		s.all[w.number] = w
+		s.helpers.Go(func() {
+			defer func() { <-starting }()
+			defer cancel()
+			s.start(ctx, w, o)
+		})
+	case o.Method == http.MethodPatch && o.Target == pathWatch && err == nil:
+		if w != nil {
+			s.acknowledge(w, int(read))
+		}
+	case o.Method == http.MethodDelete && o.Target == pathWatch && o.Number != 0:
+		if w != nil {
+			s.remove(w)
+		}
+		s.send(&mux.Result{Number: o.Number, Status: http.StatusOK})
+	default:
+		s.end(badRequest(api.CodeMalformedFrame,
+			"operation %d is %s: want GET %s with an unused number other than 0, or PATCH with a count of bytes, or DELETE", o.Number, quote(o.Method+" "+o.Target), pathWatch))
+		if o.Method == http.MethodGet {
+			<-starting
+		}
+	}
+}
+
+// start serves o as a request, which may wait. It then passes the watch or the refusal to the loop.
+func (s *sharedWatches) start(ctx context.Context, w *sharedWatch, o *mux.Operation) {
+	rec, r := newRecorder(), s.request
+	target, invalid := url.ParseRequestURI(o.Target)
+	if invalid != nil || target.Path != pathWatch {
+		invalid = badRequest(api.CodeUnsupportedOperation, "%s is not supported on a stream of watches: want %s with a query", quote(o.Target), pathWatch)
+	} else {
+		r = operationRequest(ctx, s.request, o, target)
+		delete(r.Header, "Accept")                                 // it is no EventSource
+		if user := s.request.Header[api.HeaderUser]; user != nil { // a node's stream belongs to one user too
+			r.Header[api.HeaderUser] = user
+		}
+	}
+	s.h.respond(s.h.newResponse(rec, r, s.from), r, func(resp *response, r *http.Request) error {
+		if invalid != nil {
+			return invalid
+		}
+		return s.admit(resp, r, w)
+	})
+	if rec.status != http.StatusOK {
+		s.do(func() {
+			if s.all[w.number] == w {
+				s.remove(w)
+				refusal := rec.result(s.common)
+				refusal.Number = w.number
+				s.send(refusal)
+			}
+		})
+	}
+}
+
+// admit takes the steps of [Handler.serve] and [Handler.getWatch].
+func (s *sharedWatches) admit(resp *response, r *http.Request, w *sharedWatch) error {
+	h, res := s.h, s.h.routes.fixed[pathWatch]
+	resp.route, resp.resource = res.path, res
+	if err := h.checkRequest(resp, r, res); err != nil {
+		return err
+	}
+	if _, err := resp.caller.Enter(res.policy.get); err != nil { // it counts nothing on a stream
+		return err
+	}
+	place, err := s.from.Begin(ratelimit.Watch)
+	if err != nil {
+		return err
+	}
+	defer func() { place.End() }() // unless the watch has taken ownership of it
+	if _, err := noBody(resp, r); err != nil {
+		return err
+	}
+	q, err := parseWatch(r)
+	if err != nil {
+		return err
+	}
+	if q.wait > 0 {
+		return badRequest(api.CodeUnsupportedParameter, "a watch on a stream cannot be a long poll: leave out wait")
+	}
+	watched, _, err := h.joinWatch(resp, r, q, s.from, func() *watch.Group { return s.group })
+	if err != nil {
+		return err
+	}
+	s.handing.Lock()
+	defer s.handing.Unlock()
+	events, err := h.newWatchStream(r, watched, q.keys, s.from, nil)
+	if err != nil {
+		return err
+	}
+	events.to, events.place, place = w, place, ratelimit.Place{}
+	if !s.do(func() { s.begin(w, events) }) {
+		events.leave()
+	}
+	resp.WriteHeader(http.StatusOK)
+	return nil
+}
+
+// begin sends the first events of a watch, unless its client has ended it meanwhile.
+func (s *sharedWatches) begin(w *sharedWatch, events *watchStream) {
+	if s.all[w.number] != w {
+		events.leave()
+		return
+	}
+	w.watchStream, s.of[events.watch] = events, w
+	w.stop = w.supervise(func(why error) { go s.do(func() { s.finish(w, why) }) })
+	if err := w.begin(); err != nil {
+		s.finish(w, err)
+		return
+	}
+	s.schedule(w)
+}
+
+// deliver sends one chunk of a watch, if it is behind and the client has room.
+func (s *sharedWatches) deliver(w *sharedWatch) {
+	if w.watch.Behind() && w.unread < mux.Window {
+		at, _, err := w.Changes(w.watch.At())
+		if err == nil {
+			err = w.watch.Advance(at)
+		}
+		if err != nil {
+			s.finish(w, err)
+			return
+		}
+	}
+	s.schedule(w)
+}
+
+// schedule makes a watch wait for changes, for the client, or behind the others that have more to send.
+func (s *sharedWatches) schedule(w *sharedWatch) {
+	if !w.watch.Behind() {
+		w.watch.Await()
+		return
+	}
+	w.watch.Yield()
+	if w.unread < mux.Window {
+		s.behind = append(s.behind, w)
+		return
+	}
+	w.stalled = time.AfterFunc(writeTimeout, func() { s.do(func() { s.finish(w, os.ErrDeadlineExceeded) }) })
+}
+
+// acknowledge records that the client has read more bytes of a watch.
+func (s *sharedWatches) acknowledge(w *sharedWatch, bytes int) {
+	w.unread = max(0, w.unread-bytes)
+	if w.stalled != nil && bytes > 0 && w.stalled.Stop() {
+		w.stalled = nil
+		s.schedule(w)
+	}
+}
+
+// reportProgress sends their position to the watches that wait for changes, and ends an unused stream.
+func (s *sharedWatches) reportProgress() {
+	if len(s.all) == 0 && time.Since(s.lastUsed) >= opstream.IdleTimeout {
+		s.end(&failure{
+			status: http.StatusRequestTimeout, code: api.CodeRequestTimeout,
+			detail: fmt.Sprintf("no watch, and %v: open another stream when you need one", opstream.ErrIdle),
+		})
+	}
+	for _, w := range s.of {
+		if w.watch.Behind() || w.unread >= mux.Window {
+			continue
+		}
+		if _, err := w.Quiet(w.watch.SkipQuiet()); err != nil {
+			s.finish(w, err)
+		}
+	}
+}
+
+// finish ends a watch that has begun, unless it has ended already, and tells the client why.
+func (s *sharedWatches) finish(w *sharedWatch, why error) {
+	if s.all[w.number] != w {
+		return
+	}
+	if errors.Is(why, os.ErrDeadlineExceeded) {
+		w.logNotReading()
+	} else {
+		w.fail(why)
+	}
+	s.remove(w)
+	s.send(&mux.Result{Number: w.number, Status: http.StatusOK})
+}
+
+// remove releases a watch, or cancels its start.
+func (s *sharedWatches) remove(w *sharedWatch) {
+	delete(s.all, w.number)
+	w.stop()
+	if w.stalled != nil {
+		w.stalled.Stop()
+	}
+	if w.watchStream != nil {
+		delete(s.of, w.watch)
+		w.leave()
+	}
+}
+
+// close ends all watches. If the node has ended the stream, it tells each of them why, and then the stream.
+func (s *sharedWatches) close() {
+	why := lostAccess(s.ctx)
+	for _, w := range s.all {
+		if why != nil && w.watchStream != nil {
+			s.finish(w, why)
+		} else {
+			s.remove(w)
+		}
+	}
+	if why != nil {
+		f := s.h.watchFailure(why)
+		problem, _ := json.Marshal(f.problem()) // strings always marshal
+		s.send(&mux.Result{Status: f.status, Fields: mux.FieldsOf(http.Header{contentType: typeProblem}), Body: problem})
+		s.flush()
+	}
+}
+
+// write implements [sink]. If it fails, the whole stream ends.
+func (w *sharedWatch) write(text []byte) error {
+	w.unread += len(text)
+	w.on.send(&mux.Result{Number: w.number, Status: http.StatusPartialContent, Body: text})
+	return nil
+}
+
+// send queues a result, and flushes once there is a chunk's worth.
+func (s *sharedWatches) send(r *mux.Result) {
+	if s.results = r.Append(s.results); len(s.results) >= watch.ChunkBytes {
+		s.flush()
+	}
+}
+
+func (s *sharedWatches) flush() {
+	if len(s.results) > 0 && s.broken == nil {
+		if s.broken = s.to.write(s.results); errors.Is(s.broken, os.ErrDeadlineExceeded) {
+			s.h.opts.Logger.Info("closed a stream of watches: its client is not reading", "client", s.from.Addr())
+		}
+	}
+	if s.broken != nil {
+		s.end(nil)
+	}
+	s.results = s.results[:0]
+}
