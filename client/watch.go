@@ -42,7 +42,8 @@ func AfterEvent(id string) WatchOption {
 // an option, those are the changes after Watch has returned: it makes one linearizable read, within
 // [Options.Timeout], and the sequence yields any error of that. The watch connects when it is
 // iterated. It reconnects automatically, to another node if necessary, and keeps trying while no
-// node is reachable, up to [Options.WatchTimeout].
+// node is reachable, up to [Options.WatchTimeout]. Many watches share a connection, and one whose
+// loop is slow delays neither the others nor any call.
 //
 // An error ends the sequence. It is the context's error, [ErrUnavailable], or [ErrCompacted]
 // if the cluster no longer has all changes since the last event. In that case, list the keys
@@ -122,6 +123,9 @@ func (w *watch) run(ctx context.Context) error {
 		if w.stopped {
 			return nil
 		}
+		if trying.Err() == nil {
+			e.sharing.failed(err)
+		}
 		err = c.checkReplaced(trying, r, err)
 		switch {
 		case kindOf(err) == permanent:
@@ -157,31 +161,22 @@ func (w *watch) run(ctx context.Context) error {
 
 var errStreamEnded = errors.New("keyval: the stream of events ended")
 
-// longestSilence is how long a stream may be silent. A node sends a progress event every 15
-// seconds.
-const longestSilence = 45 * time.Second
-
 // follow delivers the events of one node until its stream ends or the caller leaves the loop.
 func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 	w.served = false
 	if err := w.client.identify(ctx, r.state, longestSilence); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(longestSilence, cancel)
-	defer silence.Stop()
-	defer context.AfterFunc(e.inUse.Load().ctx, cancel)()
 	w.client.join(e, &e.callers, callSilence)
-	resp, err := w.client.open(ctx, e, r)
+	events, err := w.client.openWatch(ctx, e, r)
 	e.callers.leave()
 	if err != nil {
 		return err
 	}
 	w.client.join(e, &e.watches, watchSilence)
 	defer e.watches.leave()
-	defer resp.Body.Close() //nolint:errcheck // it was only read
-	messages := newMessages(timedReader{resp.Body, silence})
+	defer events.Close()
+	messages := messages{from: events}
 	defer func() {
 		if len(w.position) > 0 {
 			w.query.Set(paramSince, string(w.position))
@@ -205,18 +200,6 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 			return err
 		}
 	}
-}
-
-// timedReader runs a timer of longestSilence only while it waits: a slow caller is not a silent node.
-type timedReader struct {
-	io.Reader
-	silence *time.Timer
-}
-
-func (r timedReader) Read(p []byte) (int, error) {
-	r.silence.Reset(longestSilence)
-	defer r.silence.Stop()
-	return r.Reader.Read(p)
 }
 
 // reportInterruption reports a change between interrupted (why is not nil) and served, and the first
@@ -244,6 +227,7 @@ func (w *watch) handle(m *message) error {
 		}
 		w.state.observe("", w.event.ModRevision)
 		w.stopped = !w.yield(w.event, nil)
+		w.event.Value = nil // it may be large, and the next event far off
 	case api.EventError:
 		refusal := &Error{}
 		if err := unmarshal(m.data, &refusal.Problem); err != nil {
@@ -265,58 +249,68 @@ type message struct {
 
 // messages reads an event stream as the HTML standard defines it
 // (https://html.spec.whatwg.org/multipage/server-sent-events.html), except for retry and
-// multi-line data, which keyval does not use.
+// multi-line data, which keyval does not use. It copies only the messages that span pieces.
 type messages struct {
-	lines *bufio.Scanner
-	last  message
-}
-
-func newMessages(r io.Reader) *messages {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(make([]byte, 32<<10), maxResponse)
-	searched := 0 // a long line arrives in many reads
-	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if !atEOF && searched > 0 && bytes.IndexByte(data[searched:], '\n') < 0 {
-			searched = len(data)
-			return 0, nil, nil
-		}
-		n, line, err := bufio.ScanLines(data, atEOF)
-		if searched = 0; n == 0 {
-			searched = len(data)
-		}
-		return n, line, err
-	})
-	return &messages{lines: lines}
+	from   eventSource
+	unread []byte // of the current piece
+	joined []byte // the last line that spanned pieces
+	last   message
 }
 
 // next returns the next complete message. A truncated message is dropped. The result is valid until
 // the next call.
 func (ms *messages) next() (*message, error) {
 	m, named := &ms.last, false
-	m.id, m.data = m.id[:0], m.data[:0]
-	for ms.lines.Scan() {
-		line := ms.lines.Bytes()
-		if len(line) == 0 {
-			if named {
-				return m, nil
-			}
-			continue
+	m.id, m.data = nil, nil
+	if m.event == api.EventProgress { // an idle watch needs no buffer
+		ms.joined = nil
+	}
+	for {
+		line, err := ms.line()
+		if err != nil {
+			return nil, err
+		}
+		if len(line) == 0 && named {
+			return m, nil
 		}
 		field, value, _ := bytes.Cut(line, []byte(":"))
 		value = bytes.TrimPrefix(value, []byte(" "))
 		switch string(field) {
 		case "id":
-			m.id = append(m.id[:0], value...)
+			m.id = value
 		case "event":
 			if named = len(value) > 0; m.event != string(value) {
 				m.event = string(value)
 			}
 		case "data":
-			m.data = append(m.data[:0], value...)
+			m.data = value
 		}
 	}
-	if err := ms.lines.Err(); err != nil {
-		return nil, err
+}
+
+// line returns the next line, without its end.
+func (ms *messages) line() ([]byte, error) {
+	line, rest, whole := bytes.Cut(ms.unread, []byte("\n"))
+	if ms.unread = rest; whole {
+		return bytes.TrimSuffix(line, []byte("\r")), nil
 	}
-	return nil, io.ErrUnexpectedEOF
+	// The fields so far refer to the current piece or to joined, and both will be overwritten.
+	ms.last.id, ms.last.data = bytes.Clone(ms.last.id), bytes.Clone(ms.last.data)
+	ms.joined = append(ms.joined[:0], line...)
+	for !whole {
+		piece, err := ms.from.Next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil, io.ErrUnexpectedEOF
+		case err != nil:
+			return nil, err
+		case len(ms.joined) > maxResponse:
+			return nil, bufio.ErrTooLong
+		}
+		if line, ms.unread, whole = bytes.Cut(piece, []byte("\n")); !whole || len(ms.joined) > 0 {
+			ms.joined = append(ms.joined, line...)
+			line = ms.joined
+		}
+	}
+	return bytes.TrimSuffix(line, []byte("\r")), nil
 }

@@ -1,0 +1,339 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/forkbikash/keyval/client"
+	"github.com/forkbikash/keyval/client/api"
+)
+
+// These tests run the Go client's watches against the handler.
+
+// watchers are watches of one Go client, each of the key "a".
+type watchers struct {
+	t      *testing.T
+	client *client.Client
+	ctx    context.Context
+	stop   context.CancelFunc
+	all    sync.WaitGroup
+
+	front  atomic.Pointer[http.HandlerFunc] // serves requests in place of the handler, unless it is nil
+	frozen atomic.Bool                      // the open connections carry nothing more to the client
+	seen   []*atomic.Uint64                 // the last revision of each watch
+	errs   chan error
+
+	mu    sync.Mutex
+	conns map[net.Conn]bool
+}
+
+type trackedConn struct {
+	net.Conn
+	w      *watchers
+	closed chan struct{}
+}
+
+func (c *trackedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.w.frozen.Load() {
+		<-c.closed
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func (c *trackedConn) Close() error {
+	c.w.mu.Lock()
+	defer c.w.mu.Unlock()
+	if c.w.conns[c] {
+		delete(c.w.conns, c)
+		close(c.closed)
+	}
+	return c.Conn.Close()
+}
+
+func watchersBubble(t *testing.T, test func(t *testing.T, s *watched, w *watchers)) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		w := &watchers{t: t, conns: map[net.Conn]bool{}, errs: make(chan error, 1000)}
+		s.server.Handler = http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+			if front := w.front.Load(); front != nil {
+				(*front)(rw, r)
+			} else {
+				s.handler.ServeHTTP(rw, r)
+			}
+		})
+		dial := func(context.Context, string, string) (net.Conn, error) {
+			c := &trackedConn{s.listen.dial(), w, make(chan struct{})}
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.conns[c] = true
+			return c, nil
+		}
+		w.client, _ = client.New([]string{"n1"}, client.Options{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}})
+		w.ctx, w.stop = context.WithCancel(t.Context())
+		test(t, s, w)
+		w.stop()
+		w.all.Wait()
+		w.wantConns(0)
+		time.Sleep(progressEvery)
+		s.wantWatches(t, 0)
+		if len(w.errs) > 0 {
+			t.Errorf("a watch has failed: %v", <-w.errs)
+		}
+	})
+}
+
+// start starts n watches that want every revision. Each calls handle after an event, unless that is nil.
+func (w *watchers) start(n int, handle func()) {
+	for range n {
+		seen := new(atomic.Uint64)
+		w.seen = append(w.seen, seen)
+		w.all.Go(func() {
+			for e, err := range w.client.Watch(w.ctx, client.Key("a"), client.AfterRevision(0)) {
+				if err == nil && e.ModRevision != seen.Add(1) {
+					err = fmt.Errorf("got revision %d, want %d", e.ModRevision, seen.Load())
+				}
+				if err != nil && w.ctx.Err() == nil {
+					w.errs <- err
+				}
+				if handle != nil {
+					handle()
+				}
+			}
+		})
+	}
+	synctest.Wait()
+}
+
+// wantSeen checks how many watches have reached a revision after a while.
+func (w *watchers) wantSeen(after time.Duration, revision uint64, want int) {
+	w.t.Helper()
+	time.Sleep(after)
+	got := 0
+	for _, seen := range w.seen {
+		if seen.Load() == revision {
+			got++
+		}
+	}
+	if got != want {
+		w.t.Errorf("%d watches have reached revision %d, want %d", got, revision, want)
+	}
+}
+
+func (w *watchers) wantConns(most int) {
+	w.t.Helper()
+	synctest.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.conns) > most {
+		w.t.Errorf("the client has %d connections, want at most %d", len(w.conns), most)
+	}
+}
+
+// cut breaks all connections.
+func (w *watchers) cut() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for c := range w.conns {
+		_ = c.(*trackedConn).Conn.Close()
+	}
+}
+
+// inFront makes f serve each POST /watch.
+func (w *watchers) inFront(s *watched, f http.HandlerFunc) {
+	w.front.Store(new(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			f(rw, r)
+		} else {
+			s.handler.ServeHTTP(rw, r)
+		}
+	})))
+}
+
+func refuseWith(s *watched, err error) http.HandlerFunc {
+	return func(rw http.ResponseWriter, r *http.Request) {
+		s.handler.respond(s.handler.newResponse(rw, r, nil), r, func(*response, *http.Request) error { return err })
+	}
+}
+
+const fewConns = 5
+
+func TestClientWatchesShareConnection(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.start(100, nil)
+		s.Put(t, "a")
+		w.wantSeen(time.Second, 1, 100)
+		w.wantConns(fewConns)
+		w.front.Store(new(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("an idle watch has reconnected") })))
+		time.Sleep(10 * time.Minute)
+		s.Put(t, "a")
+		w.wantSeen(time.Second, 2, 100)
+	})
+}
+
+func TestLoneClientWatchOpensNoStream(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.inFront(s, func(http.ResponseWriter, *http.Request) { t.Error("it has opened a stream") })
+		w.start(1, nil)
+		for range 10 { // a watch that has ended no longer counts
+			w.cut()
+			time.Sleep(time.Second)
+		}
+		s.Put(t, "a")
+		w.wantSeen(time.Second, 1, 1)
+	})
+}
+
+// However the node fails, the watches resume, and share a connection again.
+func TestClientWatchesResumeOnStream(t *testing.T) {
+	starting := &failure{status: http.StatusServiceUnavailable, code: api.CodeStarting}
+	for name, outage := range map[string]func(s *watched, w *watchers) (end func()){
+		"connections break": func(_ *watched, w *watchers) func() { return w.cut },
+		"connections freeze": func(_ *watched, w *watchers) func() {
+			w.frozen.Store(true)
+			return func() { w.frozen.Store(false) }
+		},
+		"no leader": func(s *watched, _ *watchers) func() {
+			s.cutOff.Store(true)
+			return func() { s.cutOff.Store(false) }
+		},
+		// In the next two, the node returns between the failure of the stream and the watches' next requests.
+		"the node is starting": func(s *watched, w *watchers) func() {
+			w.inFront(s, refuseWith(s, starting))
+			w.cut()
+			return func() { w.front.Store(nil) }
+		},
+		"a proxy has no node": func(s *watched, w *watchers) func() {
+			w.front.Store(new(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+				if r.URL.Query().Has("key") {
+					s.handler.ServeHTTP(rw, r)
+				} else {
+					panic(http.ErrAbortHandler)
+				}
+			})))
+			w.cut()
+			return func() { w.front.Store(nil) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+				w.start(20, nil)
+				s.Put(t, "a")
+				w.wantSeen(time.Second, 1, 20)
+				end := outage(s, w)
+				s.Put(t, "a")
+				time.Sleep(2 * time.Second)
+				end()
+				s.Put(t, "a")
+				w.wantSeen(50*time.Second, 3, 20)
+				w.wantConns(fewConns)
+			})
+		})
+	}
+}
+
+// Where no stream opens, each watch gets a connection, and later ones do not wait for a stream.
+func TestClientWatchesWithoutStream(t *testing.T) {
+	for name, front := range map[string]func(s *watched) http.HandlerFunc{
+		"an older node": func(s *watched) http.HandlerFunc {
+			return refuseWith(s, (&resource{allow: "GET, HEAD"}).notAllowed(http.MethodPost))
+		},
+		"a proxy that buffers": func(*watched) http.HandlerFunc {
+			return func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }
+		},
+		"a proxy that aborts": func(*watched) http.HandlerFunc {
+			return func(rw http.ResponseWriter, _ *http.Request) {
+				if conn, _, err := http.NewResponseController(rw).Hijack(); err == nil {
+					_ = conn.Close()
+				}
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+				w.inFront(s, front(s))
+				s.Put(t, "a")
+				w.start(20, nil)
+				w.wantSeen(2*time.Second, 1, 20)
+				w.start(1, nil)
+				w.wantSeen(0, 1, 21)
+
+				w.front.Store(nil) // an upgrade
+				w.cut()
+				s.Put(t, "a")
+				w.wantSeen(time.Second, 2, 21)
+				w.wantConns(fewConns)
+			})
+		})
+	}
+}
+
+// A loop that blocks delays no other watch and no call, and later gets all events on the same stream.
+func TestBlockedClientWatch(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.start(10, nil)
+		unblock := make(chan struct{})
+		w.start(10, func() { <-unblock })
+		s.putLarge(t, "a", 10)
+		w.wantSeen(time.Second, 10, 10)
+		if _, err := w.client.Status(t.Context(), "n1"); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(writeTimeout)
+		s.wantWatches(t, 10)
+		close(unblock)
+		w.wantSeen(time.Second, 10, 20)
+		w.wantConns(fewConns)
+	})
+}
+
+// The end of its context releases a watch at once, even while its loop is blocked.
+func TestCanceledClientWatchIsReleased(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.start(10, nil)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		s.Put(t, "a")
+		var last error
+		for _, last = range w.client.Watch(ctx, client.Key("a"), client.AfterRevision(0)) {
+			cancel()
+			s.wantWatches(t, 10)
+		}
+		if !errors.Is(last, context.Canceled) {
+			t.Errorf("got %v, want %v", last, context.Canceled)
+		}
+	})
+}
+
+// A watch on a stream gets the same errors as one with a connection of its own.
+func TestClientWatchErrors(t *testing.T) {
+	for _, others := range []int{0, 10} {
+		watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+			w.start(others, nil)
+			s.SetHistoryRevisions(t, 10)
+			for range 50 {
+				s.Put(t, "b")
+			}
+			for _, err := range w.client.Watch(t.Context(), client.Key("b"), client.AfterRevision(1)) {
+				if e, is := errors.AsType[*client.Error](err); !is || !errors.Is(err, client.ErrCompacted) || e.OldestRevision != 40 {
+					t.Errorf("beside %d others: got %v, want a compaction up to 40", others, err)
+				}
+			}
+			s.handler.clusterID = "c2"
+			for _, err := range w.client.Watch(t.Context(), client.Key("b"), client.AfterRevision(49)) {
+				if !errors.Is(err, client.ErrReplaced) {
+					t.Fatalf("beside %d others: got %v, want %v", others, err, client.ErrReplaced)
+				}
+			}
+		})
+	}
+}
