@@ -211,9 +211,9 @@ func (l *Lease) Detach() {
 	l.alarm.Stop()
 }
 
-// renewalInterval is the precision of a client's renewals. Those of one interval are sent together, which
+// maxRenewalInterval limits how much a renewal is rounded down. Those of one interval are sent together, which
 // costs the node less.
-const renewalInterval = 20 * time.Millisecond
+const maxRenewalInterval = 100 * time.Millisecond
 
 // renew renews the lease until it ends. Jitter spreads out the renewals of leases that were
 // granted together.
@@ -223,7 +223,7 @@ func (l *Lease) renew() {
 	for failures := 0; ; {
 		if failures == 0 {
 			due := l.Until().Sub(l.client.created) - l.ttl*2/3 - rand.N(l.ttl/12)
-			sleep(l.held, time.Until(l.client.created.Add(due.Truncate(renewalInterval))))
+			sleep(l.held, time.Until(l.client.created.Add(due.Truncate(min(l.ttl/50, maxRenewalInterval)))))
 		} else {
 			// Near the deadline, a full backoff would leave no time for another attempt.
 			sleep(l.held, min(backoff(failures), max(time.Until(l.lostAt())/4, initialBackoff)))

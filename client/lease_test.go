@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -231,6 +232,32 @@ func TestShortLeaseOfDistantCluster(t *testing.T) {
 		defer l.Detach()
 		if time.Sleep(time.Minute); l.Err() != nil {
 			t.Error(l.Err())
+		}
+	})
+}
+
+func TestRenewalsAreSentTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := fake.New()
+		c := clientOf(t, s)
+		for range 100 {
+			defer leased(t, c, 6*time.Second).Detach()
+			time.Sleep(time.Millisecond)
+		}
+		sent := make(chan time.Time, 1000)
+		s.Intercept(func(r *http.Request) error {
+			if strings.HasSuffix(r.URL.Path, "/keepalive") {
+				sent <- time.Now()
+			}
+			return nil
+		})
+		time.Sleep(2500 * time.Millisecond)
+		renewals, times := len(sent), map[time.Time]bool{}
+		for range renewals {
+			times[<-sent] = true
+		}
+		if renewals != 100 || len(times) < 2 || len(times) > 7 {
+			t.Errorf("%d renewals were sent at %d times, want 100 at a few", renewals, len(times))
 		}
 	})
 }
