@@ -13,8 +13,13 @@ import (
 // unknown, and left to the cluster.
 func Combine(c *client.Client, writes []Change, guards []api.Compare, format uint32) *client.Txn {
 	var operations []api.Operation
+	least := 0
 	for _, w := range writes {
-		operations = append(operations, w.operation())
+		o := w.operation()
+		if least += len(o.Key) + len(o.Value); least > transactionBytes { // spares encoding all of them
+			return nil
+		}
+		operations = append(operations, o)
 	}
 	if format != 0 && format < api.BulkVersion || requestBytes(guards, operations) > transactionBytes {
 		return nil
