@@ -140,6 +140,9 @@ func (r *eventReader) add(c *change) bool {
 	if len(r.events) == r.limit {
 		return false
 	}
+	if n := len(r.events); n == cap(r.events) && n >= 32 { // a replay, which append would copy many times
+		r.events = append(make([]Event, 0, min(16*n, r.limit)), r.events...)
+	}
 	r.events = append(r.events, Event{KeyValue: c.rec.keyValue(), Deleted: c.deleted, Position: r.at, old: c.old})
 	return true
 }

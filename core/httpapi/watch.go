@@ -18,7 +18,6 @@ import (
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/core/fsm"
-	"github.com/forkbikash/keyval/core/httpapi/internal/buffer"
 	"github.com/forkbikash/keyval/core/leaderlink"
 	"github.com/forkbikash/keyval/core/node"
 	"github.com/forkbikash/keyval/core/ratelimit"
@@ -164,23 +163,32 @@ func wireEvent(e fsm.Event) api.Event {
 
 // appendEvent appends a change as a Server-Sent Event.
 func appendEvent(b []byte, e fsm.Event) ([]byte, error) {
-	id, kind := formatPosition(e.Position), api.EventPut
+	kind := api.EventPut
 	if e.Deleted {
 		kind = api.EventDelete
 	}
-	data := buffer.Get()
-	defer buffer.Put(data)
-	*data = append(append(append(append(*data, `{"type":"`...), kind...), `","id":"`...), id...)
-	*data = append(*data, '"')
-	brace := len(*data)
-	*data = appendKeyValue(*data, e.KeyValue, !e.Deleted)
-	(*data)[brace] = ','
-	// The faster encoder writes a few rare characters differently. Some clients would split a line at U+2028.
-	if bytes.Contains(*data, []byte(`\u000`)) || bytes.Contains(*data, []byte("\u2028")) || bytes.Contains(*data, []byte("\u2029")) {
-		text, err := wireEvent(e).MarshalJSON()
-		return appendMessage(b, id, kind, text), err
+	id := appendPosition(make([]byte, 0, 32), e.Position)
+	b = append(append(b, "id: "...), id...)
+	b = append(append(append(b, "\nevent: "...), kind...), "\ndata: "...)
+	data := len(b)
+	b = append(append(append(append(append(b, `{"type":"`...), kind...), `","id":"`...), id...), '"')
+	brace := len(b)
+	b = appendKeyValue(b, e.KeyValue, !e.Deleted)
+	b[brace] = ','
+	var err error
+	if mayDiffer(b[brace:]) {
+		var text []byte
+		text, err = wireEvent(e).MarshalJSON()
+		b = append(b[:data], text...)
 	}
-	return appendMessage(b, id, kind, *data), nil
+	return append(b, '\n', '\n'), err
+}
+
+// mayDiffer reports whether JSON from appendKeyValue may have one of the rare characters that the library writes
+// differently. Some clients would split a line at U+2028. It avoids searching for a backslash, which is common.
+func mayDiffer(text []byte) bool {
+	return bytes.Contains(text, []byte("u000")) ||
+		bytes.IndexByte(text, "\u2028"[0]) >= 0 && (bytes.Contains(text, []byte("\u2028")) || bytes.Contains(text, []byte("\u2029")))
 }
 
 // appendMessage appends a Server-Sent Event. The data must be one line, as compact JSON is.
@@ -194,12 +202,14 @@ func appendMessage(b []byte, id, event string, data []byte) []byte {
 
 // formatPosition is the inverse of parsePosition. It returns REVISION.N for a position within a
 // revision, and REVISION for the position after it.
-func formatPosition(p fsm.Position) string {
-	s := strconv.FormatUint(p.Revision, 10)
+func formatPosition(p fsm.Position) string { return string(appendPosition(make([]byte, 0, 32), p)) }
+
+func appendPosition(b []byte, p fsm.Position) []byte {
+	b = strconv.AppendUint(b, p.Revision, 10)
 	if p.N > 0 {
-		s += "." + strconv.Itoa(p.N)
+		b = strconv.AppendInt(append(b, '.'), int64(p.N), 10)
 	}
-	return s
+	return b
 }
 
 func parsePosition(s string) (p fsm.Position, ok bool) {

@@ -102,17 +102,33 @@ func discarded(f Feed, revision uint64) bool {
 	return revision <= oldest
 }
 
+// A chunk is encoded in a scratch buffer and then copied, because growing it would allocate several times its
+// size. One that has outgrown the buffers, with a large value, keeps its own.
+var scratchBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+const maxScratch = 2 * ChunkBytes
+
 func (c *Chunks) fill(chunk *Chunk, w *Watch, after fsm.Position, upTo uint64) {
 	var encodeErr error
-	beyond := false
+	beyond, events := false, 0
+	scratch := scratchBuffers.Get().(*[]byte)
+	defer scratchBuffers.Put(scratch)
+	chunk.Text = (*scratch)[:0]
 	chunk.Next, chunk.Err = w.Read(after, func(e fsm.Event) (enough bool) {
 		if beyond = e.ModRevision > upTo; beyond {
 			return true
 		}
 		chunk.first, chunk.Last = cmp.Or(chunk.first, e.ModRevision), e.ModRevision
 		chunk.Text, encodeErr = c.encode(chunk.Text, e)
+		events++
 		return encodeErr != nil || len(chunk.Text) > ChunkBytes || c.whole && after.N > 0 && e.Position.N == 0
 	})
+	if w.limit = chunkEvents; len(chunk.Text) > ChunkBytes { // the next chunk is probably as full with as many
+		w.limit = min(events+events/8+1, chunkEvents)
+	}
+	if cap(chunk.Text) <= maxScratch {
+		*scratch, chunk.Text = chunk.Text, append([]byte(nil), chunk.Text...)
+	}
 	switch {
 	case encodeErr != nil:
 		chunk.Err = encodeErr

@@ -163,3 +163,42 @@ func TestCacheDoesNotOutliveHistory(t *testing.T) {
 	first.Leave()
 	second.Leave()
 }
+
+// countingFeed counts the changes that were read.
+type countingFeed struct {
+	*feedtest.Feed
+	read int
+}
+
+func (f *countingFeed) Events(r fsm.Range, after fsm.Position, limit int) ([]fsm.Event, fsm.Position, error) {
+	events, next, err := f.Feed.Events(r, after, limit)
+	f.read += len(events)
+	return events, next, err
+}
+
+// A replay reads few changes that do not fit in its chunks, and a chunk outlasts the encoding of the next.
+func TestReplayReadsChangesAboutOnce(t *testing.T) {
+	const changes = 2000
+	n := &countingFeed{Feed: feedtest.New()}
+	h := NewHub(n, Limits{Watches: 1})
+	encode := func(b []byte, key string) []byte { return fmt.Appendf(b, "%1000s", key) }
+	lines := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return encode(b, e.Key), nil })
+	var want []byte
+	for i := range changes {
+		n.Put(t, fmt.Sprint(i))
+		want = encode(want, fmt.Sprint(i))
+	}
+	w := join(t, h, fsm.Range{})
+	defer w.Leave()
+	var texts [][]byte
+	for at := w.At(); at.Revision < changes; {
+		c := lines.Read(w, at)
+		texts, at = append(texts, c.Text), c.Next
+	}
+	if !slices.Equal(slices.Concat(texts...), want) {
+		t.Error("the chunks do not have all changes in order")
+	}
+	if n.read > 2*changes {
+		t.Errorf("%d changes were read, want at most %d", n.read, 2*changes)
+	}
+}

@@ -123,7 +123,7 @@ func (g *Group) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 	}
 	var t *topic
 	h.topics, t = h.topics.join(keys)
-	w := &Watch{hub: h, group: g, topic: t, keys: keys, at: fsm.Position{Revision: newest}, next: t.current(h.seen)}
+	w := &Watch{hub: h, group: g, topic: t, keys: keys, at: fsm.Position{Revision: newest}, next: t.current(h.seen), limit: chunkEvents}
 	if after != nil {
 		w.at = *after
 	}

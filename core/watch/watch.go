@@ -16,6 +16,7 @@ type Watch struct {
 	keys  fsm.Range
 	at    fsm.Position // everything before it was delivered
 	next  *quietPeriod // taken before the changes are read, and waited for afterwards
+	limit int          // how many changes to read at once
 
 	reached atomic.Uint64 // the revision of at, for other goroutines
 
@@ -48,7 +49,7 @@ func (w *Watch) reach(at fsm.Position) {
 // Read calls take for each change after a position, in order, until take has enough or there are no
 // more for now. It returns the position to continue from.
 func (w *Watch) Read(after fsm.Position, take func(e fsm.Event) (enough bool)) (next fsm.Position, err error) {
-	events, next, err := w.hub.feed.Events(w.keys, after, chunkEvents)
+	events, next, err := w.hub.feed.Events(w.keys, after, w.limit)
 	for i, e := range events {
 		if take(e) && i < len(events)-1 {
 			return positionBefore(events, i+1), err
