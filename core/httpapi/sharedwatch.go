@@ -10,8 +10,11 @@ import (
 	"net/url"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
@@ -25,21 +28,29 @@ import (
 // a GET /watch. This file only replaces what such a watch gets from its own goroutine and connection: the
 // scheduling, and the backpressure.
 
-// maxStartingWatches is how many watches of a stream may wait to start before it stops reading.
-const maxStartingWatches = 4096
+const (
+	// A stream stops reading while the watches that wait to start take maxStartingBytes. Each counts
+	// as its frame plus startingBytes, so there are at most 4096.
+	maxStartingBytes = 8 << 20
+	startingBytes    = 2 << 10
+
+	// sharedWatchBytes is what a watch takes beyond the hub's estimate. BenchmarkSharedWatches measures the sum.
+	sharedWatchBytes = 256
+)
 
 // sharedWatches serves the watches of one stream.
 type sharedWatches struct {
-	h       *Handler
-	request *http.Request
-	common  http.Header // the stream's response headers, which results do not repeat
-	from    *service.Caller
-	group   *watch.Group
-	ctx     context.Context // ends with the stream; its cause is the reason
-	end     context.CancelCauseFunc
-	work    chan func() // for the loop
-	helpers sync.WaitGroup
-	handing sync.Mutex // held by a starting watch while it has a chunk, to bound their memory
+	h        *Handler
+	request  *http.Request
+	common   http.Header // the stream's response headers, which results do not repeat
+	from     *service.Caller
+	group    *watch.Group
+	ctx      context.Context // ends with the stream; its cause is the reason
+	end      context.CancelCauseFunc
+	work     chan func() // for the loop
+	helpers  sync.WaitGroup
+	starting *semaphore.Weighted // see maxStartingBytes
+	handing  sync.Mutex          // held by a starting watch while it has a chunk, to bound their memory
 
 	// Only the loop uses these.
 	to       sink
@@ -70,10 +81,12 @@ func (h *Handler) postWatch(w *response, r *http.Request, _ string) error {
 	w.setCommon(header)
 	s := &sharedWatches{
 		h: h, request: r, common: header.Clone(), from: w.streamCaller(), work: make(chan func()),
-		to: to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(),
+		starting: semaphore.NewWeighted(maxStartingBytes),
+		to:       to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(),
 	}
 	// The client may hold as many watches as it could with a connection for each.
 	s.group = h.service.Watches().NewGroupFor(watch.Owner{Client: s.from.Client()})
+	s.group.Charge(sharedWatchBytes)
 	s.ctx, s.end = context.WithCancelCause(withoutConn(context.WithoutCancel(r.Context())))
 	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request
 		header.Set("Connection", "close")
@@ -107,7 +120,7 @@ func (s *sharedWatches) do(f func()) bool {
 
 // read passes on the client's operations. It returns nil if the client has left.
 func (s *sharedWatches) read() error {
-	in, starting := bufio.NewReader(s.request.Body), make(chan struct{}, maxStartingWatches)
+	in := bufio.NewReader(s.request.Body)
 	for {
 		o, err := mux.ReadOperation(in, maxHeaderBytes)
 		if errors.Is(err, mux.ErrMalformed) {
@@ -115,13 +128,17 @@ func (s *sharedWatches) read() error {
 		} else if err != nil {
 			return nil
 		}
-		if o.Method == http.MethodGet {
-			starting <- struct{}{}
+		if o.Method == http.MethodGet && s.starting.Acquire(s.ctx, startingCost(&o)) != nil {
+			return nil
 		}
-		if !s.do(func() { s.handle(&o, starting) }) {
+		if !s.do(func() { s.handle(&o) }) {
 			return nil
 		}
 	}
+}
+
+func startingCost(o *mux.Operation) int64 {
+	return int64(startingBytes + len(o.Target) + len(o.Fields) + len(o.Body))
 }
 
 // alwaysReady is a closed channel.
@@ -175,8 +192,8 @@ func (s *sharedWatches) doWaitingWork() {
 	}
 }
 
-// handle serves an operation. A GET has taken a place in starting.
-func (s *sharedWatches) handle(o *mux.Operation, starting <-chan struct{}) {
+// handle serves an operation. A GET has acquired its cost from s.starting.
+func (s *sharedWatches) handle(o *mux.Operation) {
 	s.lastUsed = time.Now()
 	w := s.all[o.Number]
 	read, err := strconv.ParseUint(string(o.Body), 10, 31)
@@ -186,7 +203,7 @@ func (s *sharedWatches) handle(o *mux.Operation, starting <-chan struct{}) {
 		w = &sharedWatch{on: s, number: o.Number, stop: cancel}
 		s.all[w.number] = w
 		s.helpers.Go(func() {
-			defer func() { <-starting }()
+			defer s.starting.Release(startingCost(o))
 			defer cancel()
 			s.start(ctx, w, o)
 		})
@@ -202,9 +219,6 @@ func (s *sharedWatches) handle(o *mux.Operation, starting <-chan struct{}) {
 	default:
 		s.end(badRequest(api.CodeMalformedFrame,
 			"operation %d is %s: want GET %s with an unused number other than 0, or PATCH with a count of bytes, or DELETE", o.Number, quote(o.Method+" "+o.Target), pathWatch))
-		if o.Method == http.MethodGet {
-			<-starting
-		}
 	}
 }
 
@@ -264,6 +278,7 @@ func (s *sharedWatches) admit(resp *response, r *http.Request, w *sharedWatch) e
 	if q.wait > 0 {
 		return badRequest(api.CodeUnsupportedParameter, "a watch on a stream cannot be a long poll: leave out wait")
 	}
+	q.keys.From, q.keys.To = strings.Clone(q.keys.From), strings.Clone(q.keys.To) // the rest of the query is not charged
 	watched, _, err := h.joinWatch(resp, r, q, s.from, func() *watch.Group { return s.group })
 	if err != nil {
 		return err

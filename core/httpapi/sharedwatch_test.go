@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -291,5 +292,36 @@ func TestUnreadStreamLosesItsWatches(t *testing.T) {
 		s.putLarge(t, "a", 1)
 		time.Sleep(writeTimeout + time.Second)
 		s.wantWatches(t, 0)
+	})
+}
+
+// A stream stops reading while too many of its watches wait to start, and then continues.
+func TestStartingWatchesAreBounded(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		const padding, watches = 60 << 10, 200
+		var waiting atomic.Int64
+		caughtUp := make(chan struct{})
+		s.barrier = func(context.Context, node.ReadOptions) (time.Duration, error) {
+			waiting.Add(1)
+			<-caughtUp
+			return 0, node.ErrNoLeader
+		}
+		r := s.openRaw(t)
+		go func() {
+			for i := range uint64(watches) {
+				r.send(i+1, "GET /watch?key="+strings.Repeat("a", padding), "")
+			}
+		}()
+		synctest.Wait()
+		if got := waiting.Load(); got == 0 || got*padding > maxStartingBytes {
+			t.Errorf("%d watches wait, want 1 to %d", got, maxStartingBytes/padding)
+		}
+		close(caughtUp)
+		for range watches {
+			if got, err := mux.ReadResult(r.results, 1<<20); err != nil || got.Status != 503 {
+				t.Fatalf("got %d, %v, want 503", got.Status, err)
+			}
+		}
+		_ = r.ops.Close()
 	})
 }

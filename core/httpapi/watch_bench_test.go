@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
 )
@@ -209,5 +210,35 @@ func BenchmarkIdleWatch(b *testing.B) {
 		for _, conn := range conns {
 			_ = conn.Close()
 		}
+	}
+}
+
+// BenchmarkSharedWatches measures the node's memory for an idle watch on a stream: see sharedWatchBytes.
+func BenchmarkSharedWatches(b *testing.B) {
+	const watches = 5000
+	live := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.GC() // for pools
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc)
+	}
+	for b.Loop() {
+		s := httptest.NewServer(newHandler(newFed(), testOptions{}))
+		body, ops := io.Pipe()
+		resp, err := s.Client().Post(s.URL+pathWatch, mux.Type, body)
+		if err != nil {
+			b.Fatal(err)
+		}
+		results, before := bufio.NewReader(resp.Body), live()
+		for i := range uint64(watches) {
+			_, _ = ops.Write((&mux.Operation{Number: i + 1, Method: "GET", Target: fmt.Sprint("/watch?key=", i)}).Append(nil))
+			if r, err := mux.ReadResult(results, 1<<20); err != nil || r.Status != 206 {
+				b.Fatalf("got %+v, %v", r, err)
+			}
+		}
+		b.ReportMetric((live()-before)/watches, "B/watch")
+		_, _ = ops.Close(), resp.Body.Close()
+		s.Close()
 	}
 }

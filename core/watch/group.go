@@ -15,6 +15,7 @@ type Group struct {
 	hub   *Hub
 	owner *Owner        // nil if it has none
 	turn  chan struct{} // signaled when there may be something to read
+	extra int64         // see Charge
 
 	// Guarded by the lock of the hub.
 	watches   int
@@ -37,6 +38,10 @@ func (h *Hub) NewGroupFor(o Owner) *Group {
 	g.owner = &o
 	return g
 }
+
+// Charge adds to the estimated memory of each watch, for an API that holds more than others. Call it
+// before the first watch joins.
+func (g *Group) Charge(bytes int64) { g.extra += bytes }
 
 // Turn returns a channel that is signaled when watches may have something to read: see [Group.Due].
 func (g *Group) Turn() <-chan struct{} { return g.turn }
@@ -113,7 +118,7 @@ func (g *Group) Join(keys fsm.Range, after *fsm.Position) (*Watch, error) {
 	if h.closed {
 		return nil, ErrClosed
 	}
-	if err := h.budget.take(g.owner, costOf(keys, g.watches)); err != nil {
+	if err := h.budget.take(g.owner, g.costOf(keys)); err != nil {
 		return nil, err
 	}
 	g.watches++

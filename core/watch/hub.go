@@ -154,7 +154,7 @@ func (w *Watch) Leave() {
 	defer h.mu.Unlock()
 	h.topics = h.topics.leave(w.keys)
 	w.group.watches--
-	h.budget.release(w.group.owner, costOf(w.keys, w.group.watches))
+	h.budget.release(w.group.owner, w.group.costOf(w.keys))
 	w.stop()
 	delete(h.conns, w)
 	h.deactivate(w)

@@ -96,10 +96,10 @@ func subtract[K comparable](held map[K]usage, key K, cost usage) {
 	}
 }
 
-// costOf returns the cost of a watch, given how many others its group has.
-func costOf(keys fsm.Range, others int) usage {
-	cost := usage{1, watchBytes + int64(len(keys.From)+len(keys.To))}
-	if others == 0 {
+// costOf returns the cost of a watch that g does not count among its watches.
+func (g *Group) costOf(keys fsm.Range) usage {
+	cost := usage{1, watchBytes + g.extra + int64(len(keys.From)+len(keys.To))}
+	if g.watches == 0 {
 		cost.bytes += groupBytes
 	}
 	return cost

@@ -59,6 +59,8 @@ func TestMemoryBoundsWatches(t *testing.T) {
 	const memory = 1 << 20
 	h := NewHub(feedtest.New(), Limits{Watches: 1 << 30, Bytes: memory})
 	shared, owned := h.NewGroup(), h.NewGroupFor(Owner{"a", "1"})
+	charged := h.NewGroup()
+	charged.Charge(memory / 16)
 	for _, tt := range []struct {
 		name     string
 		group    func() *Group
@@ -68,6 +70,7 @@ func TestMemoryBoundsWatches(t *testing.T) {
 		{"one group", func() *Group { return shared }, fsm.Single("a"), 1000, 2000},
 		{"one owner", func() *Group { return owned }, fsm.Single("a"), 800, (memory * 4 / 5) / watchBytes},
 		{"long keys", func() *Group { return shared }, fsm.Single(strings.Repeat("a", memory/16)), 7, 7},
+		{"a charge", func() *Group { return charged }, fsm.Single("a"), 15, 15},
 		{"a group each", h.NewGroup, fsm.Single("a"), 50, memory / groupBytes},
 	} {
 		all, err := fill(tt.group, tt.keys)
