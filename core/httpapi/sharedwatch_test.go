@@ -287,7 +287,9 @@ func TestUnreadStreamLosesItsWatches(t *testing.T) {
 	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		r := s.openRaw(t)
 		r.send(1, "GET /watch?key=a", "")
+		r.want(1, 206, "event: progress")
 		r.send(2, "GET /watch?key=b", "")
+		r.want(2, 206, "event: progress")
 		s.wantWatches(t, 2)
 		s.putLarge(t, "a", 1)
 		time.Sleep(writeTimeout + time.Second)
