@@ -17,7 +17,7 @@ import (
 func snapshotRules() []Rule {
 	return []Rule{
 		{Name: "snapshot-size", Description: "the sender reads at most Size bytes, and the receiver gets io.EOF after them", Reason: "Raft reads until io.EOF, and refuses a snapshot of another size.", Source: promised, check: snapshotSize},
-		{Name: "snapshot-streamed", Description: "a snapshot is streamed, so that the receiver reads it while it is being sent", Reason: "A further copy of a snapshot may fit neither in memory nor on the disk.", Source: "transport.go:Transport", check: snapshotStreamed},
+		{Name: "snapshot-streamed", Description: "a snapshot is streamed, so that the receiver reads it while it is being sent", Reason: "A further copy of a snapshot may fit neither in memory nor on the disk.", Source: promised, check: snapshotStreamed},
 		{Name: "snapshot-closed", Description: "Close unblocks the receiver of a stalled snapshot", Reason: "Raft's main loop reads the snapshot, and a node must shut down promptly.", Source: promised, check: snapshotClosed},
 		{Name: "snapshot-fails", Description: "the sender gets an error if the snapshot's reader fails or ends early, with the reader's text", Reason: "The text tells the operator that the leader's disk has failed.", Source: promised, waits: true, check: snapshotFails},
 	}

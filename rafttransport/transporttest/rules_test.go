@@ -139,6 +139,20 @@ func TestBufferedSnapshotIsNoHang(t *testing.T) {
 	})
 }
 
+// Raft installs a snapshot that a transport has received in full.
+func TestStreamingIsAdvice(t *testing.T) {
+	for _, r := range snapshotRules() {
+		synctest.Test(t, func(t *testing.T) {
+			if !r.RequiredByRaft() {
+				return
+			}
+			if got, err := firstBroken([]Rule{r}, wrongStreams["snapshot-streamed"](new(memtransport.Network))); err != nil {
+				t.Errorf("a transport that buffers snapshots breaks %s, which is said to be Raft's: %v", got, err)
+			}
+		})
+	}
+}
+
 func TestCorrectTransportPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if got, err := firstBroken(fixedRules(), new(memtransport.Network).Open); got != "none" {
