@@ -93,6 +93,9 @@ func testScorecard(t *testing.T, check surveyor) {
 	if got := run([]string{"certify", "-dir", dir, "-docs", docs, "-limit", "10s", "-require"}, &out, &progress, contestants(), check); got != kit.ExitFailure {
 		t.Fatalf("got exit code %d, want %d for a broken rule: %s%s", got, kit.ExitFailure, &out, &progress)
 	}
+	if want := "1 of " + strconv.Itoa(len(transporttest.Rules())) + " rules checked"; !strings.Contains(progress.String(), ": "+want) || !strings.Contains(progress.String(), ", the last was ") {
+		t.Errorf("got the progress %s, want a line for each rule, also if it passes", &progress)
+	}
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {

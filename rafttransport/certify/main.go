@@ -145,7 +145,7 @@ func judge(transports []Transport, check surveyor, limit time.Duration, progress
 	return c, nil
 }
 
-// survey checks t against all rules, and reports each broken one immediately.
+// survey checks t against all rules, and prints a line as each ends.
 func survey(t Transport, check surveyor, limit time.Duration, progress io.Writer) (Result, error) {
 	began := time.Now()
 	reached, checked, rules := 0, 0, len(transporttest.Rules())
@@ -158,15 +158,15 @@ func survey(t Transport, check surveyor, limit time.Duration, progress io.Writer
 			return
 		}
 		checked++
-		if v.Broken != "" && v.Rule.RequiredByRaft() {
+		switch {
+		case v.Broken != "" && v.Rule.RequiredByRaft():
 			tell(", " + v.Rule.Name + " is broken")
-		} else if v.Broken != "" {
+		case v.Broken != "":
 			tell(", the advice " + v.Rule.Name + " is not followed")
+		default:
+			tell(", the last was " + v.Rule.Name)
 		}
 	})
-	if checked > 0 { // otherwise this is a child process for another transport
-		tell("")
-	}
 	r := Result{Name: t.Name, Version: kit.ModuleVersion(t.Module), Seconds: int(time.Since(began).Seconds())}
 	for _, v := range verdicts {
 		found := RuleResult{Rule: v.Rule.Name, Outcome: Passed, Why: v.Broken, Advice: !v.Rule.RequiredByRaft()}
