@@ -70,6 +70,11 @@ func TestRunWritesAll(t *testing.T) {
 	if err := json.Unmarshal(read(t, dir, "scorecard.json"), &c); err != nil {
 		t.Fatal(err)
 	}
+	for _, r := range c.Stores[0].Rules {
+		if ran := r.Outcome == logstoretest.Passed || r.Outcome == logstoretest.Broken; ran && !strings.Contains(stderr.String(), r.Rule+" (part ") {
+			t.Errorf("got no line of progress for the rule %s", r.Rule)
+		}
+	}
 	if len(c.Stores) != 4 || c.Stores[0].MeetsContract() || len(c.Stores[0].Rules) != len(logstoretest.Rules()) {
 		t.Errorf("got %+v", c)
 	}

@@ -80,6 +80,10 @@ type CrashResult struct {
 	Causes   []Cause  `json:"causes,omitempty"` // of all failures; none for advice
 	Advice   bool     `json:"advice,omitempty"` // Raft does not rely on the part
 
+	// Guarded is the number of failures that do not occur if all files are synced before a restart, as
+	// keyval's guard does.
+	Guarded int `json:"guarded,omitempty"`
+
 	// NotChecked says why the kit could not observe the store in this part, if so.
 	NotChecked string `json:"not_checked,omitempty"`
 
@@ -271,7 +275,7 @@ func (v Verdict) findings(ofRaft bool) (all []Finding) {
 	for _, c := range v.Crashes {
 		if c.Failures > 0 && isAdvice(c.Part) != ofRaft {
 			text := fmt.Sprintf("%d of %d checks failed, with %d of the seeds: %s", c.Failures, c.Checks, len(c.Seeds), c.First)
-			if guard := withGuard(c.Part); guard != "" {
+			if guard := c.withGuard(); guard != "" {
 				text += " (" + guard + ")"
 			}
 			all = append(all, Finding{c.Part, text})
@@ -394,19 +398,21 @@ func (v Verdict) survived() (cells []string) {
 // promiseLegend explains the parts that a scorecard has for each CrashPromise.
 func promiseLegend() []Finding {
 	return []Finding{
-		{restartPart, "what Open finds is durable; " + withGuard(restartPart)},
-		{failStopPart, "no write is accepted after one has failed; " + withGuard(failStopPart)},
-		{votePart, "a crash never leaves half a vote; " + withGuard(votePart)},
+		{restartPart, "the store opens after a kill or a disk error, and what it finds is durable"},
+		{failStopPart, "no write is accepted after one has failed; " + guardMakesUp},
+		{votePart, "a crash never leaves half a vote; " + guardMakesUp},
 	}
 }
 
-// withGuard says what keyval's guard does for a store that fails a part, or returns "".
-func withGuard(part string) string {
-	switch part {
-	case restartPart:
-		return "keyval's guard makes up for this after a kill, but not after a failed sync"
-	case failStopPart, votePart:
-		return "keyval's guard makes up for this"
+const guardMakesUp = "keyval's guard makes up for this"
+
+// withGuard says what keyval's guard does about the failures, or returns "".
+func (c CrashResult) withGuard() string {
+	switch {
+	case c.Part == failStopPart || c.Part == votePart || c.Guarded == c.Failures:
+		return guardMakesUp
+	case c.Guarded > 0:
+		return fmt.Sprintf("keyval's guard prevents only %d of the failures, by syncing all files after a kill", c.Guarded)
 	}
 	return ""
 }

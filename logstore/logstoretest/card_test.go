@@ -21,7 +21,9 @@ func TestVerdict(t *testing.T) {
 		{"no torn write", func(v *Verdict) { v.Crashes[1].Checks = 0 }, Unchecked, "not checked: torn writes"},
 		{"out of sight", func(v *Verdict) { v.Crashes[3].NotChecked = "it needs links" }, Unchecked, "full disk: it needs links"},
 		{"one file", func(v *Verdict) { v.Crashes[0].Note = "began no new file" }, Passed, "relies on; began no new file"},
-		{"no SafeRestart", func(v *Verdict) { v.Crashes[4].Failures = 1 }, Broken, "but not after a failed sync)"},
+		{"no sync in Open", func(v *Verdict) { v.Crashes[4].Failures, v.Crashes[4].Guarded = 1, 1 }, Broken, "(keyval's guard makes up for this)"},
+		{"no rewrite in Open", func(v *Verdict) { v.Crashes[4].Failures, v.Crashes[4].Guarded = 3, 1 }, Broken, "prevents only 1 of the failures"},
+		{"no restart", func(v *Verdict) { v.Crashes[4].Failures, v.Crashes[4].First = 1, failedToOpen }, Broken, failedToOpen + "\n"},
 		{"no FailStop or AtomicVote", func(v *Verdict) { v.Crashes[5].Failures, v.Crashes[6].Failures = 1, 1 }, Passed, "(keyval's guard makes up for this)"},
 		{"lower limit", func(v *Verdict) {
 			v.Rules = append(v.Rules, RuleResult{Rule: limitRule, Outcome: Broken, Why: acceptsLargest(&lab{open: limitedTo(16 << 20)(newShelf()), dir: t.TempDir()}).Error()})

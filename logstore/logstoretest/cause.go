@@ -78,20 +78,31 @@ type causedError struct {
 
 func (e causedError) Unwrap() error { return e.error }
 
-// diagnose finds the cause of err, with which the run r of the trial has just failed. It repeats
-// the trial on file systems that each make up for one kind of missing sync. The first on which
-// the store passes shows what the store left out.
-func (t trial) diagnose(sim *simulation, r *run, err error) Cause {
-	switch {
-	case errors.Is(err, errCrashHang) || sim.lastCut == nil || sim.damaged:
-		return Cause{Kind: symptom(err)}
-	case r.onlyFound:
-		return Cause{Kind: causeRestart}
-	case !r.wrote && symptom(err) == causeOpen:
-		return Cause{Kind: causeCreation}
+// diagnose finds the cause of err, with which the run r of the trial has just failed, and reports
+// whether keyval's guard would have prevented it.
+func (t trial) diagnose(sim *simulation, r *run, err error) (c Cause, guarded bool) {
+	if errors.Is(err, errCrashHang) || sim.lastCut == nil || sim.damaged {
+		return Cause{Kind: symptom(err)}, false
 	}
-	defer func() { sim.spare = crashfs.Keep{} }()
 	u, inFlight := sim.lastCut.Unsynced(), sim.doubted
+	if r.restarted {
+		sim.guarded = true
+		_, again := t.run(sim)
+		sim.guarded, guarded = false, again == nil
+	}
+	switch {
+	case guarded || r.onlyFound && r.struck: // after a failed sync, the data must also be written again
+		return Cause{Kind: causeRestart}, guarded
+	case !r.wrote && symptom(err) == causeOpen:
+		return Cause{Kind: causeCreation}, false
+	}
+	return t.missingSync(sim, u, inFlight, err), false
+}
+
+// missingSync repeats the trial on file systems that each make up for one kind of missing sync. The
+// first on which the store passes shows what the store left out.
+func (t trial) missingSync(sim *simulation, u crashfs.Unsynced, inFlight bool, err error) Cause {
+	defer func() { sim.spare = crashfs.Keep{} }()
 	left := symptom(err) // what is still wrong; a store may have a second bug behind the first
 	for _, e := range []struct {
 		cause   Cause

@@ -73,7 +73,8 @@ const (
 // The child runs random appends, deletions, votes, reads and restarts, concurrently where Raft
 // does: first on a short log, then with batches of up to 4,096 entries and 16 MiB, and then on a
 // log that grows to 140 MiB. The kit watches the store's system calls, and tries faults at each
-// kind of call that it has not seen before. The subtests are:
+// kind of call that it has not seen before. It also interrupts a compaction, and then makes the store
+// compact again. The subtests are:
 //
 //   - cuts: the power fails before a sync or a change of a directory, or after an
 //     acknowledgement. All unsynced data is lost, or none, or random sectors of it.
@@ -137,7 +138,8 @@ type crashKit struct {
 	seed       uint64
 	limit      time.Duration // time limit for one step
 	shrinkTime time.Duration
-	enough     int // the number of failures that ends the run, if not 0
+	enough     int          // the number of failures that ends the run, if not 0
+	progress   func(string) // if not nil, it is told when a workload has ended
 
 	dir   string
 	mount *crashfs.Mounted
@@ -145,9 +147,17 @@ type crashKit struct {
 	spent int64 // the cost of all runs
 	hangs int
 
+	compacted bool // whether the store has compacted the files of a long log
+
 	parts   []*CrashPart
 	written map[crashFigure]int // the figures so far
 	err     error               // of writing them
+}
+
+func (k *crashKit) tell(workload string) {
+	if k.progress != nil {
+		k.progress(workload)
+	}
 }
 
 // faultParts returns the parts that faults fills.
@@ -272,6 +282,8 @@ type CrashPart struct {
 
 	// NotChecked and Note are as in [CrashResult].
 	NotChecked, Note string
+
+	guarded int // as in CrashResult
 }
 
 // crashFigure is a line of the file that CrashFiguresEnv names.

@@ -120,6 +120,7 @@ type simulation struct {
 	disk  *crashfs.Disk
 
 	spare   crashfs.Keep   // what every power cut keeps besides
+	guarded bool           // all files are synced before a restart, as by keyval's guard
 	lastCut *crashfs.Image // the disk before the last power cut that could lose something
 	doubted bool           // whether a call was in doubt then
 	damaged bool

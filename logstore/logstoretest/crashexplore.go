@@ -31,6 +31,11 @@ type explorer struct {
 	common map[string]bool
 	large  bool
 
+	enough func() bool // ends a workload early, if not nil
+
+	// awaiting is set until the store has compacted its files. The main trials of that step are vital.
+	awaiting bool
+
 	// The cost of trials is paid from an allowance that grows with each step, and for
 	// a new sort of trial from the reserve.
 	allowance, reserve, overdraft int64
@@ -200,6 +205,8 @@ func (e *explorer) candidates() (all []trial) {
 	if s.times > 1 || s.fault.nth > 0 {
 		e.points = nil
 	}
+	compacts := e.awaiting && len(e.points) > 0 && e.compacts()
+	e.awaiting = e.awaiting && !compacts
 	for _, p := range e.points {
 		for i, f := range errorsAt[p.at.op] {
 			f.op, f.nth = p.at.op, p.at.nth
@@ -219,6 +226,9 @@ func (e *explorer) candidates() (all []trial) {
 				more = []step{e.small(stepAppend), e.small(stepAppend)}
 			}
 			signature := p.signature
+			if compacts && t.first && f.errno == syscall.EIO && f.op != crashfs.OpLookup {
+				t.vital = "compaction " + p.call
+			}
 			if garbage && f.op == crashfs.OpWrite && f.errno == syscall.ENOSPC {
 				signature, t.vital = signature+" with garbage", p.call+" with garbage"
 			}
@@ -245,9 +255,18 @@ func (e *explorer) candidates() (all []trial) {
 			if t.part, t.first = cutsPart, i == 0; l == tornWrite {
 				t.part = tornPart
 			}
+			if compacts && len(p.image.Pending()) > 0 {
+				t.vital = "compaction " + p.signature
+			}
 			add(p.signature, fmt.Sprint("cut", l, i), t, cut(l), e.afterCrash())
 		}
-		if t.part, t.first = restartPart, false; restarts && len(p.image.Pending()) > 0 {
+		if t.part, t.first = cutsPart, false; compacts && p.at.op == crashfs.OpName {
+			// The next compaction finds what this one has left behind, and writes less.
+			t.vital = "compaction " + p.signature
+			again := []step{{kind: stepCompact, seed: e.g.Uint64(), count: 1 + e.g.IntN(3)}, e.small(stepAppend)}
+			add(p.signature, "cut and compact", t, cut(loseNothing), again, restart(stepClose))
+		}
+		if t.part, t.vital = restartPart, ""; restarts && len(p.image.Pending()) > 0 {
 			if much != "" {
 				t.vital = p.signature + much
 			}
@@ -269,6 +288,26 @@ func (e *explorer) candidates() (all []trial) {
 		all = slices.Concat(all[others:], all[:others]) // these show a missing sync, so they come first
 	}
 	return all
+}
+
+// compacts reports whether the step has removed or halved a large file after the deletion of most of a
+// long log. It ignores concurrent steps, whose calls cannot be told apart, and logs with too little left to lose.
+func (e *explorer) compacts() bool {
+	const large, few = 1 << 20, 8
+	deletesMost := func(s step) bool { return s.kind == stepCompact && s.percent > 50 }
+	if e.step.beside || e.step.kind == stepReplace || !slices.ContainsFunc(e.inFlight.steps, deletesMost) {
+		return false
+	}
+	if left := e.inFlight.between(e.inFlight.floor+1, e.inFlight.next-1); len(left) < few {
+		return false
+	}
+	after := e.disk.Image().Files()
+	for name, size := range e.before.image.Files() {
+		if size >= large && after[name] <= size/2 {
+			return true
+		}
+	}
+	return false
 }
 
 func (e *explorer) isVital(t trial) bool { return t.vital != "" && e.tried[t.vital] == 0 }
@@ -346,7 +385,7 @@ func (e *explorer) explore(w workload, seed uint64, budget int64) (changes int, 
 	defer sim.kill()
 	large := make(map[string]int64)
 	for s := range w(e.g) {
-		if k.stopped() {
+		if k.stopped() || e.enough != nil && e.enough() {
 			return changes, 0
 		}
 		for _, s := range e.interrupted(s) {
@@ -427,8 +466,11 @@ func (k *crashKit) try(sim *simulation, t trial) {
 		t.part = restartPart
 	}
 	if err != nil {
-		cause := t.diagnose(sim, r, err)
+		cause, guarded := t.diagnose(sim, r, err)
 		k.fail(t.part, r, err, &cause)
+		if guarded {
+			k.part(t.part).guarded++
+		}
 	} else if r.struck || !t.strike {
 		k.part(t.part).Checks++
 	}
@@ -484,17 +526,24 @@ func (k *crashKit) faults() {
 	defer e.trials.kill()
 	for round, made := uint64(0), -1; k.part(cutsPart).Checks < k.cutCount && k.part(cutsPart).Checks > made && k.failures() == 0; round++ {
 		made, e.tried = k.part(cutsPart).Checks, make(map[string]int)
+		if round > 0 && !k.large {
+			e.enough = func() bool { return k.part(cutsPart).Checks >= k.cutCount }
+		}
 		e.explore(mixed(2+cuts/30), k.seed+round<<32, budget)
 		k.figures()
 	}
 	if !k.large {
 		return
 	}
+	k.tell("short logs")
 	e.large = true
 	budget = 2 * budget * int64(max(cuts, fullCuts/5)) / fullCuts // a smaller log makes each trial cheaper too
 	e.explore(batches(maxBatchBytes*cuts/fullCuts), k.seed, budget)
+	k.tell("large batches")
 	highest := max(1, fullSize*cuts/fullCuts)
+	e.awaiting = cuts == fullCuts
 	changes, fileSize := e.explore(wavesUpTo(highest), k.seed, budget)
+	k.compacted = cuts == fullCuts && !e.awaiting
 	switch {
 	case k.failures() > 0 || k.stopped():
 	case changes == 0:
@@ -502,6 +551,18 @@ func (k *crashKit) faults() {
 	case fileSize > filesSize:
 		k.manyFiles(int(min(fileSize*filesBatch/filesSize, maxFilesBatch)))
 	}
+}
+
+// compaction lets the log grow to each size in turn, in MiB, until the store compacts its files. It runs
+// only the vital trials.
+func (k *crashKit) compaction(sizes ...int) {
+	e := &explorer{k: k, trials: &simulation{k: k}, common: make(map[string]bool), tried: make(map[string]int), large: true, awaiting: true}
+	defer e.trials.kill()
+	e.enough = func() bool { return !e.awaiting }
+	for _, size := range sizes {
+		e.explore(wave(size), k.seed, 0)
+	}
+	k.compacted = !e.awaiting
 }
 
 // failures returns how often the store has lost data or hung.

@@ -13,6 +13,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -108,6 +109,73 @@ func TestCrashCatches(t *testing.T) {
 	}
 }
 
+// Only a sync that the store omits in Open is one that the guard makes up for.
+func TestGuardIsCreditedOnlyWithWhatItPrevents(t *testing.T) {
+	skipInCI(t)
+	for mistake, want := range map[crashMistake]bool{trustsCache: true, onlySyncsCache: false, leavesMarker: false} {
+		t.Run(string(mistake), func(t *testing.T) {
+			k := startCrash(t, openDiary(mistake), SafeRestart)
+			k.cutCount, k.seed, k.large, k.shrinkTime, k.enough = 60, 1, false, 0, 3
+			if mistake == leavesMarker {
+				k.enough = 0 // other parts fail first
+			}
+			var v Verdict
+			v.add(1, k.survey(k.faults, restartPart))
+			if got := v.Faults(); len(got) != 1 || strings.Contains(got[0].Text, "keyval's guard") != want {
+				t.Errorf("got %v, want a fault that mentions the guard: %t", got, want)
+			}
+		})
+	}
+}
+
+// A compaction gets its trials without any budget, whatever the seed.
+func TestCompactionCatches(t *testing.T) {
+	skipInCI(t)
+	for _, mistake := range []crashMistake{compacts, keepsOldDraft, refusesOldDraft, renamesUnsynced, ignoresDraftError} {
+		t.Run(string(mistake), func(t *testing.T) {
+			t.Parallel()
+			first := startCrash(t, openDiary(mistake))
+			for seed := range uint64(3) {
+				k := *first
+				k.seed, k.shrinkTime, k.enough = seed, 0, 1
+				found := k.survey(func() { k.compaction(2) }, k.faultParts()...)
+				if (k.failures() == 0) != (mistake == compacts) {
+					t.Errorf("seed %d: got %v", seed, found)
+				}
+			}
+		})
+	}
+}
+
+// The first of these waves ends in a concurrent compaction, and the second leaves one entry.
+func TestOnlyATellingCompactionGetsTheTrials(t *testing.T) {
+	skipInCI(t)
+	k := startCrash(t, openDiary(compacts))
+	e := &explorer{k: k, trials: &simulation{k: k}, common: make(map[string]bool), tried: make(map[string]int), large: true, awaiting: true}
+	defer e.trials.kill()
+	k.survey(func() { e.explore(waves(2, 2), 1, 0) }, cutsPart)
+	if !e.awaiting || k.failures() > 0 {
+		t.Errorf("got %d failures and awaiting = %t, want the explorer to wait for another compaction", k.failures(), e.awaiting)
+	}
+}
+
+func TestEverySeedOfScorecardReachesCompaction(t *testing.T) {
+	skipInCI(t)
+	open := openDiary(keepsOldDraft)
+	child := startCrash(t, open).child
+	var lines []string
+	o := ScorecardOptions{Seeds: 3, Progress: func(line string) { lines = append(lines, line) }, tmp: t.TempDir()}
+	j := o.complete().begin(Contestant{Name: "diary", Open: open, Lacks: []string{""}})
+	j.child = child
+	small, _ := j.parts(true)
+	runTasks([]func(){small[1], small[3]}, 2) // each follows the short logs of its seed
+	for i, found := range j.seeds[1:] {
+		if !slices.ContainsFunc(found, func(p CrashPart) bool { return len(p.Failures) > 0 }) || len(lines) != 2 {
+			t.Errorf("seed %d: got %v and the lines %q, want a failure, and a line for each seed", i+2, found, lines)
+		}
+	}
+}
+
 // A diary mistakes damage for the end of its file.
 func TestCrashDamageCatches(t *testing.T) {
 	k := startCrash(t, openDiary(honest))
@@ -164,6 +232,12 @@ const (
 	ignoresFirstPiece crashMistake = "writes a batch in pieces of 256 entries, and ignores an error in the first"
 	ignoresLastPiece  crashMistake = "writes a batch in pieces of 256 entries, and ignores an error in the last"
 	splitsDeletions   crashMistake = "deletes from the lower end, 1,000 entries at a time"
+	leavesMarker      crashMistake = "does not open unless it was closed"
+	compacts          crashMistake = "compacts, and makes no mistake"
+	keepsOldDraft     crashMistake = "compacts, and appends to the draft of an interrupted compaction"
+	refusesOldDraft   crashMistake = "compacts, and fails if the draft of an interrupted compaction exists"
+	renamesUnsynced   crashMistake = "compacts, and does not sync the draft"
+	ignoresDraftError crashMistake = "compacts, and ignores an error in writing the draft"
 	exitsClean        crashMistake = "ends the process as if all was well when a write fails"
 )
 
@@ -193,6 +267,11 @@ func openDiary(m crashMistake) logstore.Opener {
 	return func(dir string, _ logstore.Options) (logstore.Store, error) {
 		d := &diary{mistake: m, logs: make(map[uint64]*raft.Log), keys: make(map[string][]byte)}
 		var err error
+		if m == leavesMarker {
+			if err := os.Mkdir(filepath.Join(dir, "diary.open"), 0o700); err != nil {
+				return nil, err
+			}
+		}
 		if d.file, err = os.OpenFile(filepath.Join(dir, "diary"), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
 			return nil, err
 		}
@@ -292,17 +371,49 @@ func (d *diary) add(r diaryRecord) error {
 		return d.wrong
 	}
 	d.apply(r)
-	return nil
+	if strings.HasPrefix(string(d.mistake), "compacts") && r.High > 0 && d.end > 1<<20 {
+		d.wrong = d.compact()
+	}
+	return d.wrong
 }
 
-func (d *diary) append(r diaryRecord) error {
-	body, err := json.Marshal(r)
+func (r diaryRecord) encode() []byte {
+	body, _ := json.Marshal(r) // never fails
+	record := binary.LittleEndian.AppendUint32(nil, uint32(len(body)))
+	record = binary.LittleEndian.AppendUint32(record, crc32.ChecksumIEEE(body))
+	return append(record, body...)
+}
+
+// compact replaces the file by one with a single record.
+func (d *diary) compact() error {
+	path, all := d.file.Name(), diaryRecord{Logs: slices.Collect(maps.Values(d.logs)), Keys: d.keys}.encode()
+	flag := cmp.Or(map[crashMistake]int{keepsOldDraft: os.O_APPEND, refusesOldDraft: os.O_EXCL}[d.mistake], os.O_TRUNC)
+	draft, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|flag, 0o600)
 	if err != nil {
 		return err
 	}
-	record := binary.LittleEndian.AppendUint32(nil, uint32(len(body)))
-	record = binary.LittleEndian.AppendUint32(record, crc32.ChecksumIEEE(body))
-	record = append(record, body...)
+	if _, err = draft.Write(all); d.mistake == ignoresDraftError {
+		err = nil
+	}
+	if d.mistake != renamesUnsynced {
+		err = errors.Join(err, draft.Sync())
+	}
+	if err := errors.Join(err, draft.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(draft.Name(), path); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	d.file, file, d.end = file, d.file, int64(len(all))
+	return errors.Join(file.Close(), syncPath(filepath.Dir(path)))
+}
+
+func (d *diary) append(r diaryRecord) (err error) {
+	record := r.encode()
 	if d.mistake == syncsLate {
 		if err := d.file.Sync(); err != nil {
 			return err
@@ -444,6 +555,9 @@ func (d *diary) GetUint64(key []byte) (uint64, error) {
 }
 
 func (d *diary) Close() error {
+	if d.mistake == leavesMarker {
+		_ = os.Remove(d.file.Name() + ".open") // or the next Open fails
+	}
 	if d.mistake == rewritesInClose {
 		all, err := os.ReadFile(d.file.Name())
 		return errors.Join(err, d.file.Truncate(0), d.rewrite(all), d.file.Close())

@@ -135,6 +135,9 @@ func (r *run) stop(s step) error {
 		r.say(r.sim.cut(r, s))
 	default:
 		r.sim.kill()
+		if r.sim.guarded {
+			r.sim.disk.SyncAll()
+		}
 		r.say("the process is restarted")
 		r.restarted, r.onlyFound = true, true
 	}

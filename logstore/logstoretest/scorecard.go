@@ -28,15 +28,15 @@ type ScorecardOptions struct {
 	// First is the first seed; 0 means 1.
 	First uint64
 
-	// Cuts is the number of power cuts per run; 0 means 100. The first run also checks large
-	// batches and a long log, and has at least 100.
+	// Cuts is the number of power cuts per run; 0 means 100. Every run also takes the store through a
+	// compaction. The first has at least 100 cuts, and checks large batches and long logs of all shapes.
 	Cuts int
 
 	// Limit is the time limit for one rule, or for one call after a crash; 0 means 30
 	// seconds.
 	Limit time.Duration
 
-	// Progress, if not nil, receives progress messages, from one goroutine at a time.
+	// Progress, if not nil, receives a message as each part ends, from one goroutine at a time.
 	Progress func(string)
 
 	tmp string
@@ -206,30 +206,34 @@ func runTasks(todo []func(), atOnce int) {
 type judgement struct {
 	ScorecardOptions
 	store    Contestant
+	child    kit.Launch
 	children childPool
 
-	mu      sync.Mutex
-	began   time.Time // zero until the first part begins
-	left    int       // parts
-	seeds   [][]CrashPart
-	verdict Verdict
-	err     error // a failure of the kit, not of the store
+	compacted bool // whether the first seed has seen a compaction; only large parts use it
+
+	mu           sync.Mutex
+	began        time.Time // zero until the first part begins
+	total, ended int       // parts
+	seeds        [][]CrashPart
+	verdict      Verdict
+	err          error // a failure of the kit, not of the store
 }
 
 func (o ScorecardOptions) begin(s Contestant) *judgement {
-	return &judgement{ScorecardOptions: o, store: s, verdict: Verdict{Name: s.Name, Version: kit.ModuleVersion(s.Module), Volatile: s.Volatile}}
+	return &judgement{ScorecardOptions: o, store: s, child: launchAgain(scorecardChild(s)), verdict: Verdict{Name: s.Name, Version: kit.ModuleVersion(s.Module), Volatile: s.Volatile}}
 }
 
 // parts returns the tasks to run, longest first. The large ones need much memory.
 func (j *judgement) parts(crashes bool) (small, large []func()) {
-	add := func(isLarge bool, do func()) {
+	add := func(isLarge bool, do func() (outcome string)) {
 		task := func() {
+			var outcome string
 			if j.start() {
-				do()
+				outcome = do()
 			}
-			j.done()
+			j.done(outcome)
 		}
-		if j.left++; isLarge {
+		if j.total++; isLarge {
 			large = append(large, task)
 		} else {
 			small = append(small, task)
@@ -238,7 +242,20 @@ func (j *judgement) parts(crashes bool) (small, large []func()) {
 	if crashes && !j.store.Volatile {
 		j.seeds = make([][]CrashPart, j.Seeds)
 		for i := range j.seeds {
-			add(i == 0, func() { j.crash(i) })
+			add(i == 0, func() string { return j.crash(i) })
+			if i == 0 {
+				continue
+			}
+			// Most stores compact a log that needs little memory. A longer one is tried only if the
+			// first seed has shown that the store compacts at all.
+			usual := sync.OnceValue(func() *crashKit { return j.compaction(i, usualSize) })
+			add(false, func() string { return usual().outcome(fmt.Sprintf("a log of %d MiB", usualSize)) })
+			add(true, func() string {
+				if !j.compacted || usual().compacted || usual().failures() > 0 {
+					return ""
+				}
+				return j.compaction(i, 3*usualSize, fullSize).outcome("a longer log")
+			})
 		}
 	}
 	rules := Rules()
@@ -255,9 +272,9 @@ func (j *judgement) parts(crashes bool) (small, large []func()) {
 			continue
 		}
 		j.verdict.Rules[i].Outcome = Unchecked
-		add(r.Large, func() { j.rule(i, r) })
+		add(r.Large, func() string { return j.rule(i, r) })
 	}
-	add(false, func() {}) // the last part assembles the verdict, so there must be one
+	add(false, func() string { return "" }) // the last part assembles the verdict, so there must be one
 	return small, large
 }
 
@@ -269,7 +286,7 @@ func (j *judgement) tryReopening() {
 		return
 	}
 	order := crashOrder{Volatile: j.store.Volatile, Limit: j.Limit}
-	if err := tryReopening(launchAgain(scorecardChild(j.store)), j.store.Open, dir, order); err != nil {
+	if err := tryReopening(j.child, j.store.Open, dir, order); err != nil {
 		j.stop(err, dir)
 	}
 	j.remove(dir)
@@ -310,11 +327,14 @@ func (j *judgement) start() bool {
 	return j.verdict.Stopped == ""
 }
 
-// done assembles the verdict after the last part.
-func (j *judgement) done() {
+// done reports the outcome of a part, if it has one, and assembles the verdict after the last.
+func (j *judgement) done(outcome string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.left--; j.left > 0 {
+	if j.ended++; outcome != "" {
+		j.Progress(fmt.Sprintf("%s %s (part %d of %d)", j.store.Name, outcome, j.ended, j.total))
+	}
+	if j.ended < j.total {
 		return
 	}
 	_ = j.children.close() // the exit status doesn't matter once all rules have passed
@@ -333,43 +353,75 @@ func (j *judgement) done() {
 	j.Progress(j.store.Name + ": " + j.verdict.Headline)
 }
 
-// crash checks one seed. The first is checked with large logs too.
-func (j *judgement) crash(i int) {
-	k := &crashKit{
-		child: launchAgain(scorecardChild(j.store)), open: j.store.Open, label: j.store.Name + "/scorecard", tmp: j.tmp, shrinkTime: shrinkTime,
+func (j *judgement) newKit(i int) *crashKit {
+	return &crashKit{
+		child: j.child, open: j.store.Open, label: j.store.Name + "/scorecard", tmp: j.tmp, shrinkTime: shrinkTime,
 		promises: SafeRestart | FailStop | AtomicVote, cutCount: j.Cuts, seed: j.First + uint64(i), limit: j.Limit,
 	}
+}
+
+// crash checks one seed. The first is checked with large logs too.
+func (j *judgement) crash(i int) string {
+	k, what := j.newKit(i), "short logs"
 	if i == 0 {
-		k.cutCount, k.large = max(j.Cuts, fullCuts), true
+		k.cutCount, k.large, what = max(j.Cuts, fullCuts), true, "long logs"
+		k.progress = func(workload string) { j.Progress(j.store.Name + " " + k.outcome(workload)) }
 	}
-	j.seeds[i] = k.survey(func() {
+	j.record(i, k.survey(func() {
 		k.faults()
 		k.cutCount = j.Cuts
 		k.flippedBits()
-	}, crashNames()...)
+	}, crashNames()...))
+	if i == 0 {
+		j.compacted = k.compacted
+	}
+	return k.outcome(what)
 }
 
-func (j *judgement) rule(i int, r Rule) {
+// usualSize, in MiB, is a log that most stores compact after a large deletion.
+const usualSize = 16
+
+// compaction checks a later seed in one compaction of a log that has one of the sizes.
+func (j *judgement) compaction(i int, sizes ...int) *crashKit {
+	k := j.newKit(i)
+	k.enough = 1
+	j.record(i, k.survey(func() { k.compaction(sizes...) }, k.faultParts()...))
+	return k
+}
+
+func (j *judgement) record(i int, found []CrashPart) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.seeds[i] = append(j.seeds[i], found...)
+}
+
+func (k *crashKit) outcome(workload string) string {
+	return fmt.Sprintf("was checked in %s with seed %d; failed checks so far: %d", workload, k.seed, k.failures())
+}
+
+func (j *judgement) rule(i int, r Rule) (outcome string) {
 	dir, err := os.MkdirTemp(j.tmp, "rule")
 	if err != nil {
 		j.fail(err)
-		return
+		return ""
 	}
 	result := &j.verdict.Rules[i]
-	err = j.children.check(launchAgain(scorecardChild(j.store)), j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Seed: j.First, Volatile: j.store.Volatile, Limit: j.Limit})
+	err = j.children.check(j.child, j.store.Open, crashOrder{Rule: r.Name, Dir: dir, Seed: j.First, Volatile: j.store.Volatile, Limit: j.Limit})
 	switch {
 	case err == nil:
-		result.Outcome = Passed
+		result.Outcome, outcome = Passed, "passes "+r.Name
 	case r.stops(err):
 		j.stop(err, dir)
+		outcome = "stops the run in " + r.Name
 	case r.RequiredByRaft():
 		result.Outcome, result.Why = Broken, oneLine(err, dir)
-		j.Progress(j.store.Name + " breaks " + r.Name)
+		outcome = "breaks " + r.Name
 	default:
 		result.Outcome, result.Why = Broken, oneLine(err, dir)
-		j.Progress(j.store.Name + " does not follow the advice " + r.Name)
+		outcome = "does not follow the advice " + r.Name
 	}
 	j.remove(dir)
+	return outcome
 }
 
 func (j *judgement) fail(err error) {
@@ -389,6 +441,7 @@ func (v *Verdict) add(seed uint64, parts []CrashPart) {
 		c := &v.Crashes[i]
 		c.Checks += max(p.Checks, len(p.Failures))
 		c.Failures += len(p.Failures)
+		c.Guarded += min(p.guarded, len(p.Failures))
 		c.NotChecked, c.Note, c.Advice = cmp.Or(c.NotChecked, p.NotChecked), cmp.Or(c.Note, p.Note), isAdvice(p.Name)
 		if len(p.Failures) == 0 {
 			continue

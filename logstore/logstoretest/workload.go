@@ -207,6 +207,18 @@ func waves(sizes ...int) workload {
 	}
 }
 
+// wave lets the log grow to a size in MiB, and deletes most of it. A store may compact its files then, at the
+// next write, or when it is reopened.
+func wave(size int) workload {
+	return func(g generator) iter.Seq[step] {
+		return func(yield func(step) bool) {
+			most := step{kind: stepCompact, seed: g.Uint64(), percent: 85}
+			next := step{kind: stepAppend, seed: g.Uint64(), count: 1, size: 100}
+			_ = emit(yield, g.draw(stepOpen), g.draw(stepVote)) && g.grow(yield, size<<20) && emit(yield, most, next, g.draw(stepClose), g.draw(stepOpen))
+		}
+	}
+}
+
 // grow appends that many bytes. Where the store begins a file, it stays a while.
 func (g generator) grow(yield func(step) bool, bytes int) bool {
 	const appends = 16

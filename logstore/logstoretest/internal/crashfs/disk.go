@@ -77,6 +77,13 @@ func (d *Disk) Traffic() int64 {
 	return d.traffic
 }
 
+// SyncAll syncs every file and directory. It cannot save what a failed sync has lost.
+func (d *Disk) SyncAll() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	(&Image{root: d.root}).visit((*node).sync)
+}
+
 // Image returns a snapshot of the disk.
 func (d *Disk) Image() *Image {
 	d.mu.Lock()
