@@ -13,14 +13,9 @@ bench-commit: ## compare log stores, cluster sizes and networks, in five minutes
 STEADY_FLAGS ?=
 
 # This benchmark has its own rounds.
-bench-steady: ## measure the log stores' tail latency across truncations, in twenty minutes: STEADY_FLAGS=-steady.duration=1m
+bench-steady: ## measure the log stores' tail latency across truncations, in a quarter of an hour: STEADY_FLAGS=-steady.duration=1m
 	@sh tools/scripts/measured.sh docs/bench/steady.txt 'make $@$(if $(STEADY_FLAGS), STEADY_FLAGS="$(STEADY_FLAGS)")' \
-		$(GO) test -C bench -run '^$$' -bench Steady -timeout 0 -steady.value=128,16KiB,512KiB -steady.duration=10s -steady.series $(STEADY_FLAGS)
-
-STORE_OPERATIONS := Stores/append/=(1|64)$$/=1024|Stores/read/any|Stores/(cut-half|reopen)
-
-bench-log-stores: ## compare single operations of the log stores, in a minute
-	@$(call go-bench,apps/keyval/robustness/external/stores,-benchtime 2s -bench "$(STORE_OPERATIONS)")
+		$(GO) test -C bench -run '^$$' -bench Steady -timeout 0 -steady.value=16KiB,512KiB -steady.duration=10s -steady.series $(STEADY_FLAGS)
 
 bench-backup: ## measure writes during backups of a million keys, in six minutes
 	@$(call go-bench,bench,-bench Backup -benchtime 1x)

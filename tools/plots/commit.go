@@ -30,7 +30,8 @@ type commitCell struct {
 	shared   bool // most rounds say that sharing the machine dominates
 }
 
-// readCommitTable merges the tables of all rounds, which follow each other in text.
+// readCommitTable merges the tables of all rounds, which follow each other in text. It leaves out the
+// local network, for which docs/log-stores.md has the figures.
 func readCommitTable(text string) (t commitTable, err error) {
 	const firstStore = 4
 	var order []string
@@ -39,7 +40,7 @@ func readCommitTable(text string) (t commitTable, err error) {
 		cells := strings.Split(strings.Trim(line, "|\n"), "|")
 		if cells[0] == "network" {
 			t.stores = cells[firstStore:]
-		} else if !strings.HasPrefix(cells[0], "-") {
+		} else if !strings.HasPrefix(cells[0], "-") && cells[0] != "local" {
 			key := strings.Join(cells[:3], " ")
 			if rounds[key] = append(rounds[key], cells); len(rounds[key]) == 1 {
 				order = append(order, key)
@@ -69,29 +70,6 @@ func sampleOf(rounds [][]string, column, part int) (s sample) {
 	}
 	slices.Sort(s)
 	return s
-}
-
-// summary returns the median p50 and p99 on the local network in Markdown, with the durable stores.
-func (t commitTable) summary() string {
-	lines := []string{"| nodes | clients |", "|---:|---:|"}
-	for _, store := range t.stores {
-		if store != "inmem" {
-			lines[0], lines[1] = lines[0]+" "+store+" |", lines[1]+"---:|"
-		}
-	}
-	for _, r := range t.rows {
-		if r.network != "local" {
-			continue
-		}
-		line := "| " + r.nodes + " | " + r.clients + " |"
-		for i, store := range t.stores {
-			if store != "inmem" {
-				line += fmt.Sprintf(" %.1f / %.1f |", r.cells[i].p50.median(), r.cells[i].p99.median())
-			}
-		}
-		lines = append(lines, line)
-	}
-	return strings.Join(lines, "\n") + "\n"
 }
 
 // text returns the rows for a number of clients in Markdown, with the durable stores.

@@ -40,7 +40,7 @@ func (p published) pages(root string) (map[string]string, error) {
 	}
 	details := map[string]string{"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails}
 	parts := map[string]map[string]string{
-		"README.md":           {"commit.txt": p.commit.summary(), "headline": headline},
+		"README.md":           {"headline": headline},
 		"docs/performance.md": details,
 	}
 	sources := []*results{p.files["commit.txt"], p.files[steadyFile]}

@@ -20,7 +20,7 @@ import (
 const steadyFile = "steady.txt"
 
 // steadyValues are the sizes that make bench-steady measures.
-var steadyValues = []column{{"128 B", "value=128B"}, {"16 KiB", "value=16KiB"}, {"512 KiB", "value=512KiB"}}
+var steadyValues = []column{{"16 KiB", "value=16KiB"}, {"512 KiB", "value=512KiB"}}
 
 func steady(parts ...string) selection { return selection{"Steady", strings.Join(parts, " ")} }
 

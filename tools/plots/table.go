@@ -42,18 +42,6 @@ func failover(fault string, nodes, gigabytes int) selection {
 }
 
 var tables = []table{
-	{from: "log-stores.txt", columns: []column{
-		{"append 1 KiB", "append entries=1"},
-		{"append 64 × 1 KiB", "append entries=64"},
-		{"read an entry", "read any"},
-		{"delete half of 1,000 entries", "cut-half"},
-		{"open 10,000 entries", "reopen"},
-	}, rows: []row{
-		{"bolt", selection{what: "Stores"}, "bolt-p50-µs"},
-		{"pebble", selection{what: "Stores"}, "pebble-p50-µs"},
-		{"wal", selection{what: "Stores"}, "wal-p50-µs"},
-		{"sqlite", selection{what: "Stores"}, "sqlite-p50-µs"},
-	}},
 	{from: "peers.txt", columns: peers, rows: []row{
 		{"writes/s, 1 client", selection{"Peers", "op=write nodes=3 clients=1"}, "writes/s"},
 		{"writes/s, 64 clients", selection{"Peers", "op=write nodes=3 clients=64"}, "writes/s"},

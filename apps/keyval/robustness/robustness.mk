@@ -39,10 +39,19 @@ CASES ?= 5000
 corruption: ## damage a node's files, and check that it detects the damage: CASES=5000 or all
 	$(WITH_FIGURES) KEYVAL_CORRUPTION_CASES=$(CASES) $(GO) test -count=1 -timeout 12h -v ./apps/keyval/robustness/corruption
 
-# Takes 40 minutes of processor time.
-scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md
-	cd apps/keyval/robustness/external/stores && $(GO) run . -dir "$$CLONE/bin/scorecard/stores"
-	cd apps/keyval/robustness/external/stores/page && $(GO) run . "$$CLONE/bin/scorecard/stores"
+STORES ?=
+
+# Takes 40 minutes of processor time for all stores.
+scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md: STORES=wal,bolt
+	cd apps/keyval/robustness/external/stores && $(GO) run . -stores '$(STORES)' -dir "$$CLONE/bin/scorecard/stores"
+	cd apps/keyval/robustness/external/stores/page && $(GO) run . $(if $(STORES),-add,-replace) "$$CLONE/bin/scorecard/stores"
+
+TABLE_FLAGS ?=
+
+log-store-table: ## measure all log stores, and write the table of docs/log-stores.md, in six minutes: STORES=mine also checks that store
+	@sh tools/scripts/measured.sh docs/bench/log-stores.txt 'make $@$(if $(TABLE_FLAGS), TABLE_FLAGS="$(TABLE_FLAGS)")' \
+		$(GO) test -C apps/keyval/robustness/external/stores -tags long -run '^$$' -bench Steady -timeout 0 -steady.value=128 -steady.duration=5s $(TABLE_FLAGS)
+	$(if $(STORES),$(MAKE) scorecard,cd apps/keyval/robustness/external/stores/page && $(GO) run .)
 
 # Takes minutes, because some transports hang, but uses little CPU.
 scorecard-transports: ## check transports against every rule, and write docs/bench/transports.md

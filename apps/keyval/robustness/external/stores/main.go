@@ -32,6 +32,7 @@ func contestants() []certify.Store {
 		{Name: "raft-wal", Module: "github.com/hashicorp/raft-wal", Open: openRaftWAL, Lacks: published},
 		{Name: "wal", Open: guard.Opener(walstore.Open, guard.Options{})},
 		{Name: "badger", Module: "github.com/dgraph-io/badger/v4", Open: openBadger, Lacks: published},
+		{Name: "tidwall-wal", Module: "github.com/tidwall/wal", Open: openTidwall, Lacks: published},
 		{Name: "pebblestore", Open: pebblestore.Open}, // keyval's own, so there is no published version
 		{Name: "pebble", Open: guard.Opener(pebblestore.Open, guard.Options{})},
 		{Name: "sqlitestore", Open: sqlitestore.Open}, // as above

@@ -10,7 +10,7 @@ type answer struct {
 
 func answers() []answer {
 	all := storeAnswers()
-	for _, store := range []string{"raft-boltdb", "raft-wal", "badger", "pebblestore", "sqlitestore"} {
+	for _, store := range []string{"raft-boltdb", "raft-wal", "badger", "tidwall-wal", "pebblestore", "sqlitestore"} {
 		all = append(all, answer{
 			store,
 			[]string{"FailStop"},
@@ -142,6 +142,36 @@ func storeAnswers() []answer {
 			"badger",
 			[]string{"close-while-reading"},
 			"a read during `Close` panics",
+			"as above",
+		}, {
+			"tidwall-wal",
+			[]string{"torn writes", "full disk"},
+			"it does not open if its last record is incomplete, as after a torn write or on a full disk",
+			"no store is built on tidwall/wal",
+		}, {
+			"tidwall-wal",
+			[]string{"cuts", "disk errors"},
+			"it never syncs its directory: a power failure may lose a new file with its entries, or undo a deletion. ext4 hides only the first",
+			"as above",
+		}, {
+			"tidwall-wal",
+			[]string{"SafeRestart"},
+			"it does not sync what it finds when it opens",
+			"as above",
+		}, {
+			"tidwall-wal",
+			[]string{"flipped bits"},
+			"its records have no checksums",
+			"as above",
+		}, {
+			"tidwall-wal",
+			[]string{"no-directory", "two-opens", "two-opens-read-only", "two-opens-harmless"},
+			"it creates a missing directory, and does not lock it",
+			"as above",
+		}, {
+			"tidwall-wal",
+			[]string{"read-after-close"},
+			"our adapter keeps the values in memory, and returns them after `Close`",
 			"as above",
 		}, {
 			"pebblestore",

@@ -32,15 +32,6 @@ func verdicts(b *strings.Builder, c logstoretest.Card) {
 	row(b, "store", "verdict", "Raft's rules", "power cuts", "torn writes", "disk errors", "full disk", "restarts")
 	b.WriteString("|---|---|--:|--:|--:|--:|--:|--:|\n")
 	for _, s := range c.Stores {
-		verdict := "not checked"
-		switch {
-		case len(s.Faults()) > 0:
-			verdict = "fails"
-		case s.MeetsContract() && s.Volatile:
-			verdict = "follows the rules, but keeps nothing on disk"
-		case s.MeetsContract():
-			verdict = "passes"
-		}
 		var kept, rules int
 		for _, r := range s.Rules {
 			if !r.Advice && r.Outcome != logstoretest.Unsupported {
@@ -50,7 +41,7 @@ func verdicts(b *strings.Builder, c logstoretest.Card) {
 				kept++
 			}
 		}
-		cells := []string{title(s), verdict, share(kept, rules)}
+		cells := []string{title(s), verdict(s), share(kept, rules)}
 		for _, name := range parts {
 			var part logstoretest.CrashResult
 			if i := slices.IndexFunc(s.Crashes, func(c logstoretest.CrashResult) bool { return c.Part == name }); i >= 0 {
@@ -60,6 +51,18 @@ func verdicts(b *strings.Builder, c logstoretest.Card) {
 		}
 		row(b, cells...)
 	}
+}
+
+func verdict(s logstoretest.Verdict) string {
+	switch {
+	case len(s.Faults()) > 0:
+		return "fails"
+	case s.MeetsContract() && s.Volatile:
+		return "follows the rules, but keeps nothing on disk"
+	case s.MeetsContract():
+		return "passes"
+	}
+	return "not checked"
 }
 
 func share(passed, checks int) string {
@@ -97,7 +100,7 @@ func title(s logstoretest.Verdict) string {
 const method = `
 The table has each log store as published, and in bold as keyval ships it, with the checks of the [conformance kit](../custom-backends.md#test-a-log-store) that it passed. ` + "`make scorecard`" + ` wrote this page on %s, from %d seeds. The [full results](../../apps/keyval/robustness/external/stores/page/results.json) have every rule and example failures.
 
-A store passes if it follows the [rules](../reference/log-store-rules.md) that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk. It must also make durable what it finds after a restart. The simulated disk keeps only what POSIX promises. The number of checks depends on the system calls that a store makes, and a seed ends a kind of fault after eight failures. [Performance](../performance.md#which-log-store-and-three-nodes-or-five) compares the stores' speed.
+A store passes if it follows the [rules](../reference/log-store-rules.md) that hashicorp/raft v1.7.3 relies on, and keeps all acknowledged data after a power cut, a torn write, a disk error or a full disk. It must also make durable what it finds after a restart. The simulated disk keeps only what POSIX promises. The number of checks depends on the system calls that a store makes, and a seed ends a kind of fault after eight failures. [Choose a log store](../log-stores.md) compares the stores' speed.
 `
 
 const faultsIntro = `
