@@ -131,7 +131,7 @@ func TestGuardIsCreditedOnlyWithWhatItPrevents(t *testing.T) {
 // A compaction gets its trials without any budget, whatever the seed.
 func TestCompactionCatches(t *testing.T) {
 	skipInCI(t)
-	for _, mistake := range []crashMistake{compacts, keepsOldDraft, refusesOldDraft, renamesUnsynced, ignoresDraftError} {
+	for _, mistake := range []crashMistake{compacts, overwritesDraft, keepsOldDraft, refusesOldDraft, renamesUnsynced, ignoresDraftError} {
 		t.Run(string(mistake), func(t *testing.T) {
 			t.Parallel()
 			first := startCrash(t, openDiary(mistake))
@@ -235,6 +235,7 @@ const (
 	leavesMarker      crashMistake = "does not open unless it was closed"
 	compacts          crashMistake = "compacts, and makes no mistake"
 	keepsOldDraft     crashMistake = "compacts, and appends to the draft of an interrupted compaction"
+	overwritesDraft   crashMistake = "compacts without a record of the deletion, and does not truncate the draft"
 	refusesOldDraft   crashMistake = "compacts, and fails if the draft of an interrupted compaction exists"
 	renamesUnsynced   crashMistake = "compacts, and does not sync the draft"
 	ignoresDraftError crashMistake = "compacts, and ignores an error in writing the draft"
@@ -364,6 +365,12 @@ func (d *diary) add(r diaryRecord) error {
 	if d.wrong != nil && d.mistake != goesOn && (d.mistake != writesBehindError || !errors.Is(d.wrong, syscall.ENOSPC)) {
 		return d.wrong
 	}
+	due := strings.HasPrefix(string(d.mistake), "compacts") && r.High > 0 && d.end > 1<<20
+	if due && d.mistake == overwritesDraft {
+		d.apply(r)
+		d.wrong = d.compact()
+		return d.wrong
+	}
 	if d.wrong = d.append(r); d.wrong != nil {
 		if d.mistake == exitsClean {
 			os.Exit(0) //nolint:revive,gocritic // the deliberate bug
@@ -371,7 +378,7 @@ func (d *diary) add(r diaryRecord) error {
 		return d.wrong
 	}
 	d.apply(r)
-	if strings.HasPrefix(string(d.mistake), "compacts") && r.High > 0 && d.end > 1<<20 {
+	if due {
 		d.wrong = d.compact()
 	}
 	return d.wrong
@@ -387,7 +394,7 @@ func (r diaryRecord) encode() []byte {
 // compact replaces the file by one with a single record.
 func (d *diary) compact() error {
 	path, all := d.file.Name(), diaryRecord{Logs: slices.Collect(maps.Values(d.logs)), Keys: d.keys}.encode()
-	flag := cmp.Or(map[crashMistake]int{keepsOldDraft: os.O_APPEND, refusesOldDraft: os.O_EXCL}[d.mistake], os.O_TRUNC)
+	flag := cmp.Or(map[crashMistake]int{overwritesDraft: os.O_CREATE, keepsOldDraft: os.O_APPEND, refusesOldDraft: os.O_EXCL}[d.mistake], os.O_TRUNC)
 	draft, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY|flag, 0o600)
 	if err != nil {
 		return err
@@ -408,8 +415,9 @@ func (d *diary) compact() error {
 	if err != nil {
 		return err
 	}
-	d.file, file, d.end = file, d.file, int64(len(all))
-	return errors.Join(file.Close(), syncPath(filepath.Dir(path)))
+	d.file, file = file, d.file
+	d.end, err = d.file.Seek(0, io.SeekEnd)
+	return errors.Join(err, file.Close(), syncPath(filepath.Dir(path)))
 }
 
 func (d *diary) append(r diaryRecord) (err error) {
