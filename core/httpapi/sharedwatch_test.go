@@ -92,9 +92,10 @@ func (b *feedBody) Close() error {
 	return nil
 }
 
-func (s *watched) putLarge(t *testing.T, key string, times int) {
+// putLarge writes 100 KiB to the key "a".
+func (s *watched) putLarge(t *testing.T, times int) {
 	for range times {
-		s.Apply(t, command.Write(command.Put([]byte(key), bytes.Repeat([]byte("v"), 100<<10))))
+		s.Apply(t, command.Write(command.Put([]byte("a"), bytes.Repeat([]byte("v"), 100<<10))))
 	}
 }
 
@@ -109,7 +110,7 @@ func (e events) wantPut(id int) {
 // beyond what it has got.
 func TestSlowReaderKeepsWatch(t *testing.T) {
 	watchBubble(t, testOptions{}, func(t *testing.T, s *watched) {
-		s.putLarge(t, "a", 30)
+		s.putLarge(t, 30)
 		stream := s.watch(t, "key=a&since=0", "")
 		defer stream.body.Close() //nolint:errcheck // it was only read
 		stream.want(progress("0", 0))
@@ -139,7 +140,7 @@ func TestWaitingWatchesDelayNoOther(t *testing.T) {
 		slow.want(progress("0", 0))
 		quick.want(progress("0", 0))
 		for i := range 3 {
-			s.putLarge(t, "a", 9)
+			s.putLarge(t, 9)
 			time.Sleep(100 * time.Millisecond)
 			s.Put(t, "b")
 			quick.wantPut(10 * (i + 1))
@@ -291,7 +292,7 @@ func TestUnreadStreamLosesItsWatches(t *testing.T) {
 		r.send(2, "GET /watch?key=b", "")
 		r.want(2, 206, "event: progress")
 		s.wantWatches(t, 2)
-		s.putLarge(t, "a", 1)
+		s.putLarge(t, 1)
 		time.Sleep(writeTimeout + time.Second)
 		s.wantWatches(t, 0)
 	})

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -78,7 +79,7 @@ func watchersBubble(t *testing.T, test func(t *testing.T, s *watched, w *watcher
 			w.conns[c] = true
 			return c, nil
 		}
-		w.client, _ = client.New([]string{"n1"}, client.Options{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}})
+		w.client, _ = client.New([]string{"n1"}, client.Options{Transport: &http.Transport{DialContext: dial}})
 		w.ctx, w.stop = context.WithCancel(t.Context())
 		test(t, s, w)
 		w.stop()
@@ -131,6 +132,8 @@ func (w *watchers) wantSeen(after time.Duration, revision uint64, want int) {
 
 func (w *watchers) wantConns(most int) {
 	w.t.Helper()
+	synctest.Wait()
+	w.client.Close() // the idle ones
 	synctest.Wait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -195,7 +198,6 @@ func TestLoneClientWatchOpensNoStream(t *testing.T) {
 
 // However the node fails, the watches resume, and share a connection again.
 func TestClientWatchesResumeOnStream(t *testing.T) {
-	starting := &failure{status: http.StatusServiceUnavailable, code: api.CodeStarting}
 	for name, outage := range map[string]func(s *watched, w *watchers) (end func()){
 		"connections break": func(_ *watched, w *watchers) func() { return w.cut },
 		"connections freeze": func(_ *watched, w *watchers) func() {
@@ -208,16 +210,20 @@ func TestClientWatchesResumeOnStream(t *testing.T) {
 		},
 		// In the next two, the node returns between the failure of the stream and the watches' next requests.
 		"the node is starting": func(s *watched, w *watchers) func() {
-			w.inFront(s, refuseWith(s, starting))
+			w.inFront(s, func(rw http.ResponseWriter, _ *http.Request) { // which does not expect an endless body
+				rw.Header().Set(contentType, api.ProblemType)
+				rw.WriteHeader(http.StatusServiceUnavailable)
+				_ = json.NewEncoder(rw).Encode(api.Problem{Status: http.StatusServiceUnavailable, Code: api.CodeStarting})
+			})
 			w.cut()
 			return func() { w.front.Store(nil) }
 		},
 		"a proxy has no node": func(s *watched, w *watchers) func() {
 			w.front.Store(new(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-				if r.URL.Query().Has("key") {
+				if r.Method == http.MethodGet && r.URL.Path == pathWatch {
 					s.handler.ServeHTTP(rw, r)
 				} else {
-					panic(http.ErrAbortHandler)
+					rw.WriteHeader(http.StatusBadGateway)
 				}
 			})))
 			w.cut()
@@ -283,7 +289,7 @@ func TestBlockedClientWatch(t *testing.T) {
 		w.start(10, nil)
 		unblock := make(chan struct{})
 		w.start(10, func() { <-unblock })
-		s.putLarge(t, "a", 10)
+		s.putLarge(t, 10)
 		w.wantSeen(time.Second, 10, 10)
 		if _, err := w.client.Status(t.Context(), "n1"); err != nil {
 			t.Error(err)

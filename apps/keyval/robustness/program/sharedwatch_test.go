@@ -212,7 +212,7 @@ func TestManyWatchesDuringUpgrade(t *testing.T) {
 	m.write(3, 1)
 	m.logConns("with " + lastRelease)
 	n.term()
-	n.program = ""
+	c.program = ""
 	n.start()
 	m.write(3, 1)
 	m.logConns("after the upgrade")
