@@ -131,19 +131,33 @@ func TestEmbeddedClientAlwaysUsesItsStream(t *testing.T) {
 		return local
 	}
 	withNode(t, wrap, func(t *testing.T, c *client.Client, n *node, sent *tallied) {
-		n.streams = false // it is starting
 		for i := range 3 {
-			if _, err := c.Put(t.Context(), "k", make([]byte, 100<<10)); err != nil {
-				t.Fatal(err)
+			n.starting.Store(i == 0)
+			began := time.Now()
+			if _, err := c.Put(t.Context(), "k", make([]byte, 100<<10)); err != nil || time.Since(began) > 0 {
+				t.Fatalf("got %v after %v, want success at once", err, time.Since(began))
 			}
-			if synctest.Wait(); i == 0 {
-				n.streams = true
-			} else {
+			if i > 0 {
 				time.Sleep(time.Hour)
 			}
 		}
 		if _, err := c.Get(t.Context(), "k"); err != nil || sent.requests.Load() != 1 || n.streamed != 2 || local.reads.Load() != 1 {
 			t.Errorf("got %v, %d requests, %d operations and %d direct reads, want 1, 2 and 1", err, sent.requests.Load(), n.streamed, local.reads.Load())
+		}
+	})
+}
+
+func TestStreamIsOpenedSoonAfterItsNodeHasStarted(t *testing.T) {
+	withNode(t, func(c *tallied) http.RoundTripper { return c }, func(t *testing.T, c *client.Client, n *node, sent *tallied) {
+		for i := range 100 {
+			n.starting.Store(i < 20)
+			if _, err := c.Get(t.Context(), "k"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if got := sent.requests.Load(); got != 32 {
+			t.Errorf("%d calls had a request of their own, want 32", got)
 		}
 	})
 }

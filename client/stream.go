@@ -112,6 +112,8 @@ func (c *Client) openStream(open context.Context, e *endpoint, opened func()) {
 		header = http.Header{"Authorization": {c.authorization}}
 	}
 	s, err := mux.Open(ctx, c.transport, e.url, header)
+	refusal, _ := errors.AsType[*mux.RefusedError](err)
+	starting := refusal != nil && refusal.Status == http.StatusServiceUnavailable
 	switch {
 	case err == nil:
 		k, cluster := c.state.Load(), clusterIn(s.Common())
@@ -121,9 +123,9 @@ func (c *Client) openStream(open context.Context, e *endpoint, opened func()) {
 			s.Close()
 		}
 	case e.local != nil, open.Err() != nil:
-	case errors.Is(err, mux.ErrNoStreams), ctx.Err() != nil:
+	case errors.Is(err, mux.ErrNoStreams) && !starting, ctx.Err() != nil:
 		e.noStream.Store(c.clock() + int64(noStreamCooldown))
-	default: // it cannot be reached
+	default: // it is down, or starting
 		e.noStream.Store(c.clock() + int64(failureCooldown))
 	}
 	e.alone.Store(0)
@@ -132,16 +134,16 @@ func (c *Client) openStream(open context.Context, e *endpoint, opened func()) {
 	e.opening = nil
 }
 
-// openSession opens a session on s. Without one, each write needs an idempotency key, which costs more.
-func (k *clusterState) openSession(s *mux.Conn) {
+// openSession opens a session on a stream. Without one, each write needs an idempotency key, which costs more.
+func (s *clusterState) openSession(on *mux.Conn) {
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
 	var created api.Session
-	r, err := s.Do(ctx, &mux.Operation{Method: http.MethodPost, Target: "/sessions"}, time.Time{})
+	r, err := on.Do(ctx, &mux.Operation{Method: http.MethodPost, Target: "/sessions"}, time.Time{})
 	if err == nil && r.Status == http.StatusOK && api.Unmarshal(r.Body, &created) == nil {
-		k.session.CompareAndSwap(nil, &session{id: created.ID})
+		s.session.CompareAndSwap(nil, &session{id: created.ID})
 	} else if err != nil || r.Status >= http.StatusTooManyRequests {
-		k.keyedWrites.Store(0)
+		s.keyedWrites.Store(0)
 	}
 }
 

@@ -27,6 +27,8 @@ type node struct {
 	forget  int    // this many sessions are gone by the time they are used
 	token   string // the only token accepted; empty accepts any client
 
+	starting atomic.Bool // it refuses streams for now
+
 	mu       sync.Mutex
 	streamed int
 	alone    int
@@ -46,6 +48,10 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		status, body := n.serve(r.URL.Path, r.Header, &n.alone)
 		w.WriteHeader(status)
 		_, _ = w.Write(body)
+		return
+	}
+	if n.starting.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
 	if !n.streams {

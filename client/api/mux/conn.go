@@ -111,7 +111,7 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	}
 	maps.Copy(r.Header, header)
 	r.Header.Set("Content-Type", Type)
-	r.Close = path == watchPath // or a Go server that refuses the request, as a starting node does, first waits for its end
+	r.Close = true // or a Go server that refuses the request, as a starting node does, first waits for its end
 	resp, err := t.RoundTrip(r)
 	if err != nil {
 		c.cancel()
