@@ -166,11 +166,21 @@ type Call struct {
 // Start is the first half of [Conn.Do]. It does not block. Unless it fails, call [Call.Wait] exactly once.
 func (c *Conn) Start(o *Operation, until time.Time) (Call, error) {
 	w := c.spare.Get().(*waiter)
-	if err := c.begin(o, w, until); err != nil {
-		return Call{}, err
+	defer c.wake.Signal()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended != nil || c.closing {
+		return Call{}, ErrNotStarted
 	}
-	c.wake.Signal()
-	return Call{c, w, o.Number}, nil
+	if !until.IsZero() && (c.nextDeadline.IsZero() || until.Before(c.nextDeadline)) {
+		c.nextDeadline = until
+		c.expiry.Reset(time.Until(until))
+	}
+	c.last++
+	o.Number, w.until, w.received = c.last, until, c.received
+	c.waiting[o.Number] = w
+	c.unsent = o.Append(c.unsent)
+	return Call{c, w, c.last}, nil
 }
 
 // Wait is the second half of [Conn.Do].
@@ -188,23 +198,6 @@ func (call Call) Wait(ctx context.Context) (Result, error) {
 	w.result, w.err = Result{}, nil
 	c.spare.Put(w)
 	return r, err
-}
-
-func (c *Conn) begin(o *Operation, w *waiter, until time.Time) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ended != nil || c.closing {
-		return ErrNotStarted
-	}
-	if !until.IsZero() && (c.nextDeadline.IsZero() || until.Before(c.nextDeadline)) {
-		c.nextDeadline = until
-		c.expiry.Reset(time.Until(until))
-	}
-	c.last++
-	o.Number, w.until, w.received = c.last, until, c.received
-	c.waiting[o.Number] = w
-	c.unsent = o.Append(c.unsent)
-	return nil
 }
 
 // expire ends the wait for the operations whose time is up.
