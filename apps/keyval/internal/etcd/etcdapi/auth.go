@@ -30,7 +30,7 @@ func (s *Server) changeAccess(ctx context.Context, c *commandpb.Command) (*pb.Re
 
 // currentRules returns the access rules after a linearizable read barrier.
 func (s *Server) currentRules(ctx context.Context) (*access.Rules, *pb.ResponseHeader, error) {
-	if err := s.barrier(ctx, false); err != nil {
+	if err := s.barrierOrLeader(ctx, false); err != nil {
 		return nil, nil, err
 	}
 	return s.node.Access(), s.header(s.node.Revision()), nil

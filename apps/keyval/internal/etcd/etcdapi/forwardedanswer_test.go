@@ -14,6 +14,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/forkbikash/keyval/client/api"
 )
@@ -146,4 +147,22 @@ func TestLeaderServesTheReadsOfAFollowerWithASlowDisk(t *testing.T) {
 			t.Errorf("without memory at the leader, reads have found %d and %d keys, %v, want %v", alone, inTxn, err, errReadTooLarge)
 		}
 	})
+}
+
+func TestLeaderServesTheListingsOfAFollowerWithASlowDisk(t *testing.T) {
+	for method, request := range map[string]any{
+		pb.Lease_LeaseLeases_FullMethodName:  &pb.LeaseLeasesRequest{},
+		pb.Cluster_MemberList_FullMethodName: &pb.MemberListRequest{Linearizable: true},
+		pb.Auth_UserList_FullMethodName:      &pb.AuthUserListRequest{},
+	} {
+		virtual(t, 3, func(t *testing.T, w *virtualCluster) {
+			leader, follower := w.leader(), w.follower()
+			follower.held.Store(true)
+			leader.trans.Disconnect(follower.trans.LocalAddr())
+			must[any](t)(leader.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}))
+			if err := follower.conn.Invoke(t.Context(), method, request, new(emptypb.Empty)); err != nil {
+				t.Errorf("%s: %v", method, err)
+			}
+		})
+	}
 }

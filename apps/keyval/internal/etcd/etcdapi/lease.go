@@ -104,7 +104,7 @@ func (s *Server) leaseWith(id uint64, withKeys bool) (l node.Lease, keys []strin
 
 // LeaseLeases implements pb.LeaseServer.
 func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
-	if err := s.barrier(ctx, false); err != nil {
+	if err := s.barrierOrLeader(ctx, false); err != nil {
 		return nil, err
 	}
 	u, err := callerIn(ctx).User(ctx)

@@ -99,7 +99,7 @@ func urlsOf(ctx context.Context, addr string) []string {
 // MemberList implements pb.ClusterServer.
 func (s *Server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.MemberListResponse, error) {
 	if r.Linearizable { // otherwise it must work without a quorum, also after a restart
-		if err := s.barrier(ctx, false); err != nil {
+		if err := s.barrierOrLeader(ctx, false); err != nil {
 			return nil, err
 		}
 	}
