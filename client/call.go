@@ -33,6 +33,7 @@ type call struct {
 	body       []byte
 	changes    []Range       // the keys that it may change
 	routine    bool          // see isRoutine
+	renews     bool          // a lease
 	dryRun     bool          // it only reads, although it is a POST
 	idempotent bool          // serving it twice has the same effect as serving it once
 	revokes    bool          // it may revoke the caller's credential, so a retry could not learn its outcome
@@ -284,9 +285,18 @@ func sleep(ctx context.Context, d time.Duration) {
 }
 
 // send sends r to e and reads the whole response.
-func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time) (response, error) {
+func (c *Client) send(ctx context.Context, e *endpoint, r *call, until time.Time) (a response, _ error) {
 	if r.secret && e.cleartext {
 		return response{}, cleartextError(e)
+	}
+	defer func() {
+		if len(a.body) > maxRoutineResponse && r.isRoutine() {
+			e.largeUntil.Store(c.clock() + int64(recurringPause))
+		}
+	}()
+	if r.renews {
+		e.renewals.Add(1)
+		defer e.renewals.Add(-1)
 	}
 	defer e.calls.Add(-1)
 	if s := c.streamTo(ctx, e, r, e.calls.Add(1)); s != nil {

@@ -30,12 +30,14 @@ type endpoint struct {
 	callers, watches waiters
 	sharing          watchSharing
 
-	local     mux.Local    // nil unless the node is embedded in this process
-	calls     atomic.Int32 // in flight
-	alone     atomic.Int32 // recent routine calls that have found no stream
-	lastAlone atomic.Int64 // the time of the last of them, on Client.clock
-	stream    atomic.Pointer[mux.Conn]
-	noStream  atomic.Int64 // no stream is opened until this time on Client.clock
+	local      mux.Local    // nil unless the node is embedded in this process
+	calls      atomic.Int32 // in flight
+	renewals   atomic.Int32 // among them
+	largeUntil atomic.Int64 // routine calls may have large responses until this time on Client.clock
+	alone      atomic.Int32 // recent routine calls that have found no stream
+	lastAlone  atomic.Int64 // the time of the last of them, on Client.clock
+	stream     atomic.Pointer[mux.Conn]
+	noStream   atomic.Int64 // no stream is opened until this time on Client.clock
 
 	mu      sync.Mutex
 	opening <-chan struct{} // see Client.opening; nil if no stream is being opened

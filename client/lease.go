@@ -124,7 +124,7 @@ func leasePath(id string) string { return "/leases/" + url.PathEscape(id) }
 
 // renewal returns a keep-alive request, which is idempotent.
 func renewal(id string, state *clusterState) *call {
-	return &call{method: http.MethodPost, path: leasePath(id) + "/keepalive", idempotent: true, routine: true, state: state, bound: true}
+	return &call{method: http.MethodPost, path: leasePath(id) + "/keepalive", idempotent: true, renews: true, state: state, bound: true}
 }
 
 // keep starts renewing a lease. It returns nil if the last renewal was sent too long ago to be

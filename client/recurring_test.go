@@ -17,18 +17,39 @@ import (
 // tallied is a transport that counts its requests.
 type tallied struct {
 	*http.Transport
-	buffers           bool // like a proxy that cannot carry a stream
-	streams, requests atomic.Int32
+	buffers            bool          // like a proxy that cannot carry a stream
+	delay, streamDelay time.Duration // of each request, and of each piece of a stream
+	slowPieces         atomic.Int32  // how many more pieces have that delay
+	streams, requests  atomic.Int32
 }
 
 func (t *tallied) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Path != "/stream" {
-		t.requests.Add(1)
+		time.Sleep(t.delay)
+		if r.Method != http.MethodHead {
+			t.requests.Add(1)
+		}
 	} else if t.streams.Add(1); t.buffers {
 		_, _ = io.ReadAll(r.Body)
 		return nil, r.Context().Err()
+	} else {
+		r = r.Clone(r.Context())
+		r.Body = heldBody{r.Body, t}
 	}
 	return t.Transport.RoundTrip(r)
+}
+
+type heldBody struct {
+	io.ReadCloser
+	by *tallied
+}
+
+func (b heldBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == nil && b.by.slowPieces.Add(-1) >= 0 {
+		time.Sleep(b.by.streamDelay)
+	}
+	return n, err
 }
 
 // embedding is the transport of an embedded node.
@@ -76,6 +97,10 @@ func TestRecurringCallsUseAStream(t *testing.T) {
 		_, err := c.Get(ctx, "k")
 		return err
 	}
+	getLarge := func(ctx context.Context, c *client.Client) error {
+		_, err := c.Get(ctx, "large")
+		return err
+	}
 	list := func(ctx context.Context, c *client.Client) (err error) {
 		for _, err = range c.List(ctx, client.Prefix("")) {
 			break
@@ -95,7 +120,8 @@ func TestRecurringCallsUseAStream(t *testing.T) {
 		"steady writes":        {call: put(1), calls: 100, pause: time.Second, want: counts{16, 1, 1}},
 		"steady reads":         {call: get, calls: 100, pause: 20 * time.Second, want: counts{16, 1, 0}},
 		"rare reads":           {call: get, calls: 100, pause: 2 * time.Minute, want: counts{100, 0, 0}},
-		"large writes":         {call: put(100 << 10), calls: 20, pause: time.Second, want: counts{20, 0, 0}},
+		"large writes":         {call: put(5 << 10), calls: 20, pause: time.Second, want: counts{20, 0, 0}},
+		"large values":         {call: getLarge, calls: 100, pause: time.Second, want: counts{100, 0, 0}},
 		"listings":             {call: list, calls: 100, pause: time.Second, want: counts{100, 0, 0}},
 		"a proxy that buffers": {call: get, calls: 60, pause: time.Second, buffers: true, want: counts{60, 1, 0}},
 		"closed while opening": {call: get, calls: 16, pause: time.Millisecond, buffers: true, want: counts{16, 1, 0}},
@@ -158,6 +184,59 @@ func TestStreamIsOpenedSoonAfterItsNodeHasStarted(t *testing.T) {
 		}
 		if got := sent.requests.Load(); got != 32 {
 			t.Errorf("%d calls had a request of their own, want 32", got)
+		}
+	})
+}
+
+func TestStreamThatAProxyDelaysIsNotUsed(t *testing.T) {
+	const slow = 400 * time.Millisecond
+	for name, test := range map[string]struct {
+		delay  time.Duration
+		pieces int32
+		used   bool
+	}{
+		"HAProxy":        {0, 1000, false},
+		"a distant node": {slow, 1000, true},
+		"a busy machine": {0, 2, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNode(t, func(c *tallied) http.RoundTripper { return c }, func(t *testing.T, c *client.Client, n *node, sent *tallied) {
+				sent.delay, sent.streamDelay = test.delay, slow
+				sent.slowPieces.Store(test.pieces)
+				for range 40 {
+					began := time.Now()
+					if _, err := c.Get(t.Context(), "k"); err != nil || time.Since(began) > test.delay {
+						t.Fatalf("got %v after %v, want success after %v", err, time.Since(began), test.delay)
+					}
+					time.Sleep(time.Second)
+				}
+				if used := sent.requests.Load() < 40; used != test.used {
+					t.Errorf("the stream was used: %t, want %t", used, test.used)
+				}
+			})
+		})
+	}
+}
+
+// On a thin link, the response to another call could delay a renewal for longer than its lease lasts.
+func TestRenewalsShareTheStreamOnlyWithEachOther(t *testing.T) {
+	withNode(t, func(c *tallied) http.RoundTripper { return c }, func(t *testing.T, c *client.Client, n *node, sent *tallied) {
+		for range 3 {
+			l, err := c.GrantLease(t.Context(), 3*time.Second)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Detach()
+		}
+		time.Sleep(time.Minute)
+		before := sent.requests.Load()
+		if time.Sleep(time.Minute); sent.requests.Load() != before {
+			t.Errorf("%d steady renewals had a request of their own, want none", sent.requests.Load()-before)
+		}
+		n.stuck.Store(true)
+		_, _ = c.Get(t.Context(), "k", client.Stale(0))
+		if sent.requests.Load() < before+3 {
+			t.Errorf("%d renewals had a request of their own beside another call, want 3 or more", sent.requests.Load()-before)
 		}
 	})
 }

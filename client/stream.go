@@ -18,8 +18,8 @@ import (
 //
 //   - Many are in flight. They wait for the stream, or a program that starts with thousands of calls would open
 //     as many connections.
-//   - Routine calls recur. The stream is opened in the background, and only they use it: a large call would hold
-//     up the renewal of a lease.
+//   - Routine calls recur. The stream is opened in the background, and only they use it: on a thin link, a large
+//     call would hold up the others.
 //   - The node is embedded in this process.
 
 const (
@@ -28,8 +28,9 @@ const (
 	// Calls recur once an endpoint has had recurringCalls, without a pause of recurringPause. A single command makes fewer.
 	recurringCalls = 16
 	recurringPause = time.Minute
-	// maxRoutineBody is the size of the largest routine request.
-	maxRoutineBody = 64 << 10
+	// The sizes of the largest routine request, and of its response.
+	maxRoutineBody     = 4 << 10
+	maxRoutineResponse = 32 << 10
 	// sessionWrites is how many writes succeed on a stream before the client opens a session, which is replicated.
 	sessionWrites = 4
 
@@ -38,7 +39,7 @@ const (
 	// joinTimeout is how long calls wait for a stream that is being opened.
 	joinTimeout = 500 * time.Millisecond
 	// noStreamCooldown is the delay before asking an endpoint for a stream again after it
-	// offered none, because it is behind a proxy that blocks streams.
+	// offered none, because it is behind a proxy that blocks or delays streams.
 	noStreamCooldown = time.Minute
 )
 
@@ -47,19 +48,27 @@ func (c *call) isRoutine() bool {
 	return (c.routine || len(c.changes) > 0) && len(c.body) <= maxRoutineBody
 }
 
+// suits reports whether r, one of a few calls in flight, neither holds up others on the stream to e, nor can
+// cost a lease there. A response's size is known only afterwards, so a large one predicts more.
+func (e *endpoint) suits(r *call, inFlight int32, now int64) bool {
+	if r.renews {
+		return e.renewals.Load() >= inFlight
+	}
+	return r.isRoutine() && now >= e.largeUntil.Load()
+}
+
 // streamTo returns the stream to e that r should use, or nil. inFlight counts the calls to e, including r.
 func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, inFlight int32) *mux.Conn {
 	if inFlight == streamThreshold {
 		c.busy.Store(true)
 	}
-	waits := inFlight >= streamThreshold || e.local != nil
-	if !waits && !r.isRoutine() {
+	waits, now := inFlight >= streamThreshold || e.local != nil, c.clock()
+	if !waits && !e.suits(r, inFlight, now) {
 		return nil
 	}
 	if s := e.stream.Load(); s != nil && !s.Ended() {
 		return s
 	}
-	now := c.clock()
 	if !waits && !e.recurs(now) || now < e.noStream.Load() || c.checkCleartext(e) != nil {
 		return nil
 	}
@@ -112,6 +121,10 @@ func (c *Client) openStream(open context.Context, e *endpoint, opened func()) {
 		header = http.Header{"Authorization": {c.authorization}}
 	}
 	s, err := mux.Open(ctx, c.transport, e.url, header)
+	if err == nil && c.holdsBack(ctx, e, s) {
+		s.Close()
+		err = mux.ErrNoStreams
+	}
 	refusal, _ := errors.AsType[*mux.RefusedError](err)
 	starting := refusal != nil && refusal.Status == http.StatusServiceUnavailable
 	switch {

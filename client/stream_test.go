@@ -28,6 +28,7 @@ type node struct {
 	token   string // the only token accepted; empty accepts any client
 
 	starting atomic.Bool // it refuses streams for now
+	stuck    atomic.Bool // its next read on a stream takes two seconds
 
 	mu       sync.Mutex
 	streamed int
@@ -67,6 +68,9 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if err != nil {
 			return
 		}
+		if o.Method == http.MethodGet && n.stuck.Swap(false) {
+			time.Sleep(2 * time.Second)
+		}
 		status, body := n.serve(o.Target, o.Fields.Header(), &n.streamed)
 		_, _ = w.Write((&mux.Result{Number: o.Number, Status: status, Body: body}).Append(nil))
 		_ = control.Flush()
@@ -81,7 +85,13 @@ func (n *node) serve(path string, header http.Header, count *int) (status int, b
 		n.sessions++
 		return http.StatusOK, body
 	}
-	if !strings.HasPrefix(path, "/key/") {
+	switch {
+	case strings.HasPrefix(path, "/key/large"):
+		return http.StatusOK, make([]byte, 40<<10)
+	case strings.HasPrefix(path, "/leases"):
+		*count++
+		return http.StatusOK, []byte(`{"id":"1","ttl":3}`)
+	case !strings.HasPrefix(path, "/key/"):
 		return http.StatusOK, []byte("{}")
 	}
 	*count++

@@ -14,7 +14,7 @@ import (
 )
 
 // The first few watches at an endpoint get a connection each, with GET /watch. The others share one stream,
-// POST /watch, unless an older node or a proxy refuses that. Calls have a stream of their own, so that events
+// POST /watch, unless an older node or a proxy refuses or delays that. Calls have a stream of their own, so that events
 // never delay them.
 
 const (
@@ -158,7 +158,10 @@ func (c *Client) dialWatches(ctx context.Context, e *endpoint) (*mux.Watches, er
 	defer cancel()
 	watches, err := mux.OpenWatches(opening, c.transport, e.url, header)
 	if err == nil {
-		return watches, nil
+		if !c.holdsBack(pinging, e, watches) {
+			return watches, nil
+		}
+		watches.Close()
 	}
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("%s: %w", e.url, ctx.Err())

@@ -168,6 +168,16 @@ func refuseWith(s *watched, err error) http.HandlerFunc {
 	}
 }
 
+type delayedBody struct{ io.ReadCloser }
+
+func (b delayedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if err == nil {
+		time.Sleep(200 * time.Millisecond)
+	}
+	return n, err
+}
+
 const fewConns = 5
 
 func TestClientWatchesShareConnection(t *testing.T) {
@@ -255,6 +265,12 @@ func TestClientWatchesWithoutStream(t *testing.T) {
 		},
 		"a proxy that buffers": func(*watched) http.HandlerFunc {
 			return func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }
+		},
+		"a proxy that delays": func(s *watched) http.HandlerFunc {
+			return func(rw http.ResponseWriter, r *http.Request) {
+				r.Body = delayedBody{r.Body}
+				s.handler.ServeHTTP(rw, r)
+			}
 		},
 		"a proxy that aborts": func(*watched) http.HandlerFunc {
 			return func(rw http.ResponseWriter, _ *http.Request) {

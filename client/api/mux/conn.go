@@ -61,6 +61,9 @@ type Conn struct {
 	common http.Header // fields that results do not repeat
 	cancel context.CancelFunc
 
+	ping      Operation // has no effect
+	firstPing time.Duration
+
 	mu       sync.Mutex
 	wake     *sync.Cond // signaled when unsent grows or the stream closes
 	unsent   []byte
@@ -93,12 +96,12 @@ type waiter struct {
 // returns once a first result has arrived, because a proxy that buffers requests or responses
 // cannot carry a stream. The context applies only to opening.
 func Open(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Conn, error) {
-	return connect(ctx, t, url, "/stream", header, &Operation{Method: http.MethodGet, Target: "/healthz"})
+	return connect(ctx, t, url, "/stream", header, Operation{Method: http.MethodGet, Target: "/healthz"})
 }
 
-// connect opens a stream at a path, and waits for the result of its first operation.
-func connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, first *Operation) (*Conn, error) {
-	c := &Conn{waiting: make(map[uint64]*waiter)}
+// connect opens a stream at a path, and waits for the result of a first ping.
+func connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, ping Operation) (*Conn, error) {
+	c := &Conn{ping: ping, waiting: make(map[uint64]*waiter)}
 	c.wake = sync.NewCond(&c.mu)
 	c.spare.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
 	var all context.Context
@@ -130,7 +133,7 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	c.idle = time.AfterFunc(idleTimeout, c.closeIfIdle)
 	c.expiry = time.AfterFunc(idleTimeout, c.expire)
 	go c.receive(resp.Body)
-	if _, err := c.Do(ctx, first, time.Time{}); err != nil {
+	if c.firstPing, err = c.Ping(ctx); err != nil {
 		c.cancel()
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -141,6 +144,18 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	}
 	return c, nil
 }
+
+// Ping returns how long an operation without an effect takes, or 0 and the error of [Conn.Do].
+func (c *Conn) Ping(ctx context.Context) (time.Duration, error) {
+	began := time.Now()
+	if _, err := c.Do(ctx, new(c.ping), time.Time{}); err != nil {
+		return 0, err
+	}
+	return time.Since(began), nil
+}
+
+// FirstPing returns the duration of the ping with which the stream was opened.
+func (c *Conn) FirstPing() time.Duration { return c.firstPing }
 
 // Do assigns the operation a number, sends it and returns its result. After any error but
 // [ErrNotStarted], the operation may have been served or may still be.

@@ -29,12 +29,9 @@ type Watches struct {
 	ping *time.Timer // guarded by c.mu
 }
 
-// newPing returns an operation that only gets a result: it ends a watch that does not exist.
-func newPing() *Operation { return &Operation{Method: http.MethodDelete, Target: watchPath} }
-
 // OpenWatches is like [Open] for a stream of watches, which stays open until it is closed or breaks.
 func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Watches, error) {
-	c, err := connect(ctx, t, url, watchPath, header, newPing())
+	c, err := connect(ctx, t, url, watchPath, header, Operation{Method: http.MethodDelete, Target: watchPath}) // it ends no watch
 	if err != nil {
 		return nil, err
 	}
@@ -46,13 +43,19 @@ func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header ht
 }
 
 func (w *Watches) keepAlive() {
-	_, _ = w.c.Do(context.Background(), newPing(), time.Now().Add(pingTimeout)) // which ends a silent stream
+	_, _ = w.c.Do(context.Background(), new(w.c.ping), time.Now().Add(pingTimeout)) // which ends a silent stream
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
 	if w.c.ended == nil && !w.c.closing {
 		w.ping.Reset(pingEvery)
 	}
 }
+
+// Ping is like [Conn.Ping].
+func (w *Watches) Ping(ctx context.Context) (time.Duration, error) { return w.c.Ping(ctx) }
+
+// FirstPing is like [Conn.FirstPing].
+func (w *Watches) FirstPing() time.Duration { return w.c.firstPing }
 
 // Ended reports whether the stream has stopped accepting watches.
 func (w *Watches) Ended() bool { return w.c.Ended() }
