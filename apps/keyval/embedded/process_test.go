@@ -10,7 +10,9 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path"
 	"regexp"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -33,7 +35,10 @@ func TestImports(t *testing.T) {
 func settings() string {
 	percent := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 	metrics.Read(percent)
-	slack, _ := os.ReadFile("/proc/self/timerslack_ns")
+	runtime.LockOSThread() // without a capability, a thread can read only its own slack
+	defer runtime.UnlockOSThread()
+	thread, _ := os.Readlink("/proc/thread-self")
+	slack, _ := os.ReadFile("/proc/" + path.Base(thread) + "/timerslack_ns")
 	return fmt.Sprintf("log %p %d, slog %p, memory limit %d, GC %d%%, timer slack %s", log.Writer(), log.Flags(), slog.Default(), debug.SetMemoryLimit(-1), percent[0].Value.Uint64(), slack)
 }
 
