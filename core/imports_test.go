@@ -71,7 +71,7 @@ func TestImportsNoEngine(t *testing.T) {
 }
 
 // Of keyval's other modules, core knows the wire types, where HTTP or an error's code is, and the contract, the
-// guard and the checksums of transports.
+// guard and the checksums of transports. The tests of the HTTP API also run the Go client.
 func TestImportsOfKeyval(t *testing.T) {
 	const api = keyval + "client/api"
 	known := map[string][]string{
@@ -87,7 +87,8 @@ func TestImportsOfKeyval(t *testing.T) {
 	for _, p := range list(t) {
 		for _, path := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
 			ours := within(path, keyval) && !within(path, keyval+"core")
-			if ours && !slices.ContainsFunc(known[p.ImportPath], func(root string) bool { return within(path, root) }) {
+			testsClient := p.ImportPath == keyval+"core/httpapi" && path == keyval+"client" && !slices.Contains(p.Imports, path)
+			if ours && !testsClient && !slices.ContainsFunc(known[p.ImportPath], func(root string) bool { return within(path, root) }) {
 				t.Errorf("%s imports %s", p.ImportPath, path)
 			}
 		}
