@@ -200,7 +200,7 @@ func TestStreamThatAProxyDelaysIsNotUsed(t *testing.T) {
 		"a busy machine": {0, 2, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withNode(t, func(c *tallied) http.RoundTripper { return c }, func(t *testing.T, c *client.Client, n *node, sent *tallied) {
+			withNode(t, func(c *tallied) http.RoundTripper { return c }, func(t *testing.T, c *client.Client, _ *node, sent *tallied) {
 				sent.delay, sent.streamDelay = test.delay, slow
 				sent.slowPieces.Store(test.pieces)
 				for range 40 {

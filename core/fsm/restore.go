@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"runtime"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
