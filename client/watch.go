@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/client/internal/onecluster"
 )
@@ -94,6 +95,7 @@ type watch struct {
 	yield    func(api.Event, error) bool
 	event    api.Event   // the latest, here to save an allocation for each
 	stopped  bool        // the caller left the loop
+	large    bool        // it has met a large event or a backlog; see mux.PreferSmall
 	served   bool        // the current node has sent a message
 	failures int         // since the last message
 	refusals refusals    // likewise
@@ -123,8 +125,12 @@ func (w *watch) run(ctx context.Context) error {
 		if w.stopped {
 			return nil
 		}
+		if refused, is := errors.AsType[*mux.RefusedError](err); is && refused.Status == http.StatusRequestEntityTooLarge && !w.large {
+			w.large = true
+			continue
+		}
 		if trying.Err() == nil {
-			e.sharing.failed(err)
+			w.sharingAt(e).failed(err)
 		}
 		err = c.checkReplaced(trying, r, err)
 		switch {
@@ -159,6 +165,13 @@ func (w *watch) run(ctx context.Context) error {
 	return fmt.Errorf("%w: the watch could not reconnect within %v: %w", ErrUnavailable, c.watchTimeout, failure)
 }
 
+func (w *watch) sharingAt(e *endpoint) *watchSharing {
+	if w.large {
+		return &e.large
+	}
+	return &e.small
+}
+
 var errStreamEnded = errors.New("keyval: the stream of events ended")
 
 // follow delivers the events of one node until its stream ends or the caller leaves the loop.
@@ -168,7 +181,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 		return err
 	}
 	w.client.join(e, &e.callers, callSilence)
-	events, err := w.client.openWatch(ctx, e, r)
+	events, err := w.client.openWatch(ctx, e, w.sharingAt(e), r)
 	e.callers.leave()
 	if err != nil {
 		return err

@@ -15,7 +15,8 @@ import (
 
 // The first few watches at an endpoint get a connection each, with GET /watch. The others share one stream,
 // POST /watch, unless an older node or a proxy refuses or delays that. Calls have a stream of their own, so that events
-// never delay them.
+// never delay them. For the same reason, a shared watch that meets a large event or a backlog moves to a second
+// group, which works like the first.
 
 const (
 	// maxLoneWatches is how many watches of an endpoint do not share a stream.
@@ -38,18 +39,18 @@ type eventSource interface {
 
 // openWatch sends the request of a watch to e, and waits until it is accepted. The result fails when ctx
 // ends, e is abandoned, or the connection stays silent.
-func (c *Client) openWatch(ctx context.Context, e *endpoint, r *call) (eventSource, error) {
-	if s := c.joinWatchStream(e); s != nil {
-		events, err := c.openShared(ctx, e, s, r)
+func (c *Client) openWatch(ctx context.Context, e *endpoint, sh *watchSharing, r *call) (eventSource, error) {
+	if s := c.joinWatchStream(e, sh); s != nil {
+		events, err := c.openShared(ctx, e, sh, s, r)
 		if err == nil {
 			return events, nil
 		}
-		if e.sharing.leave(s); !errors.Is(err, mux.ErrNoStreams) {
+		if sh.leave(s); !errors.Is(err, mux.ErrNoStreams) {
 			return nil, err
 		}
-		e.sharing.addLone(1)
+		sh.addLone(1)
 	}
-	return c.openLone(ctx, e, r)
+	return c.openLone(ctx, e, sh, r)
 }
 
 // watchSharing decides which watches of an endpoint share a stream.
@@ -73,8 +74,7 @@ type watchStream struct {
 
 // joinWatchStream returns the stream for a new watch, which may still be opening. If it returns nil, it
 // has counted the watch as a lone one.
-func (c *Client) joinWatchStream(e *endpoint) *watchStream {
-	sh := &e.sharing
+func (c *Client) joinWatchStream(e *endpoint, sh *watchSharing) *watchStream {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if s := sh.stream; s == nil || s.err != nil || s.watches != nil && s.watches.Ended() {
@@ -84,7 +84,7 @@ func (c *Client) joinWatchStream(e *endpoint) *watchStream {
 		}
 		ctx, cancel := context.WithCancel(e.inUse.Load().ctx)
 		sh.stream = &watchStream{opened: make(chan struct{}), close: cancel}
-		go c.openWatchStream(ctx, e, sh.stream)
+		go c.openWatchStream(ctx, e, sh, sh.stream)
 	}
 	sh.stream.users++
 	return sh.stream
@@ -119,16 +119,16 @@ func (sh *watchSharing) failed(why error) {
 }
 
 // openWatchStream opens s, which then lasts until ctx ends.
-func (c *Client) openWatchStream(ctx context.Context, e *endpoint, s *watchStream) {
+func (c *Client) openWatchStream(ctx context.Context, e *endpoint, sh *watchSharing, s *watchStream) {
 	watches, err := c.dialWatches(ctx, e)
 	if err == nil {
 		context.AfterFunc(ctx, watches.Close)
 	}
-	e.sharing.mu.Lock()
-	defer e.sharing.mu.Unlock()
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
 	s.watches, s.err = watches, err
 	if errors.Is(err, mux.ErrNoStreams) {
-		e.sharing.refused = true
+		sh.refused = true
 	}
 	close(s.opened)
 }
@@ -177,12 +177,12 @@ func (c *Client) dialWatches(ctx context.Context, e *endpoint) (*mux.Watches, er
 // sharedWatch is a watch on a stream.
 type sharedWatch struct {
 	*mux.Feed
-	at     *endpoint
+	in     *watchSharing
 	stream *watchStream
 }
 
 // openShared returns [mux.ErrNoStreams] if the watch needs a connection of its own.
-func (c *Client) openShared(ctx context.Context, e *endpoint, s *watchStream, r *call) (eventSource, error) {
+func (c *Client) openShared(ctx context.Context, e *endpoint, sh *watchSharing, s *watchStream, r *call) (eventSource, error) {
 	select {
 	case <-s.opened:
 	case <-ctx.Done():
@@ -195,6 +195,9 @@ func (c *Client) openShared(ctx context.Context, e *endpoint, s *watchStream, r 
 	if id := r.state.id(); id != "" {
 		o.Fields = o.Fields.With(api.HeaderCluster, id)
 	}
+	if sh == &e.small {
+		o.Fields = o.Fields.With("Prefer", mux.PreferSmall)
+	}
 	if !o.Fits() {
 		return nil, mux.ErrNoStreams
 	}
@@ -205,7 +208,7 @@ func (c *Client) openShared(ctx context.Context, e *endpoint, s *watchStream, r 
 	}
 	e.answered()
 	r.state.observe(cluster, r.minRevision)
-	return &sharedWatch{feed, e, s}, nil
+	return &sharedWatch{feed, sh, s}, nil
 }
 
 // sharedWatchError converts the error of a watch that was not accepted.
@@ -222,7 +225,7 @@ func sharedWatchError(e *endpoint, r *call, cluster string, err error) error {
 
 func (w *sharedWatch) Close() {
 	w.Feed.Close()
-	w.at.sharing.leave(w.stream)
+	w.in.leave(w.stream)
 }
 
 // loneWatch is a watch with a connection of its own.
@@ -234,14 +237,14 @@ type loneWatch struct {
 }
 
 // openLone opens a watch that was counted as a lone one.
-func (c *Client) openLone(ctx context.Context, e *endpoint, r *call) (eventSource, error) {
+func (c *Client) openLone(ctx context.Context, e *endpoint, sh *watchSharing, r *call) (eventSource, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	silence, stop := time.AfterFunc(longestSilence, cancel), context.AfterFunc(e.inUse.Load().ctx, cancel)
 	release := func() {
 		stop()
 		silence.Stop()
 		cancel()
-		e.sharing.addLone(-1)
+		sh.addLone(-1)
 	}
 	resp, err := c.open(ctx, e, r) //nolint:bodyclose // Close does
 	if err != nil {

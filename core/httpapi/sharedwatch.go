@@ -290,6 +290,7 @@ func (s *sharedWatches) admit(resp *response, r *http.Request, w *sharedWatch) e
 		return err
 	}
 	events.to, events.place, place = w, place, ratelimit.Place{}
+	events.small = r.Header.Get("Prefer") == mux.PreferSmall
 	if !s.do(func() { s.begin(w, events) }) {
 		events.leave()
 	}
@@ -373,13 +374,23 @@ func (s *sharedWatches) finish(w *sharedWatch, why error) {
 	if s.all[w.number] != w {
 		return
 	}
-	if errors.Is(why, os.ErrDeadlineExceeded) {
+	last := &mux.Result{Status: http.StatusOK}
+	switch {
+	case errors.Is(why, errNotSmall):
+		last = problemResult(&failure{status: http.StatusRequestEntityTooLarge, code: api.CodeAnswerTooLarge, detail: why.Error()})
+	case errors.Is(why, os.ErrDeadlineExceeded):
 		w.logNotReading()
-	} else {
+	default:
 		w.fail(why)
 	}
 	s.remove(w)
-	s.send(&mux.Result{Number: w.number, Status: http.StatusOK})
+	last.Number = w.number
+	s.send(last)
+}
+
+func problemResult(f *failure) *mux.Result {
+	problem, _ := json.Marshal(f.problem()) // strings always marshal
+	return &mux.Result{Status: f.status, Fields: mux.FieldsOf(http.Header{contentType: typeProblem}), Body: problem}
 }
 
 // remove releases a watch, or cancels its start.
@@ -406,9 +417,7 @@ func (s *sharedWatches) close() {
 		}
 	}
 	if why != nil {
-		f := s.h.watchFailure(why)
-		problem, _ := json.Marshal(f.problem()) // strings always marshal
-		s.send(&mux.Result{Status: f.status, Fields: mux.FieldsOf(http.Header{contentType: typeProblem}), Body: problem})
+		s.send(problemResult(s.h.watchFailure(why)))
 		s.flush()
 	}
 }

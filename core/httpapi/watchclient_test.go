@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/core/command"
 )
 
 // These tests run the Go client's watches against the handler.
@@ -30,6 +32,7 @@ type watchers struct {
 
 	front  atomic.Pointer[http.HandlerFunc] // serves requests in place of the handler, unless it is nil
 	frozen atomic.Bool                      // the open connections carry nothing more to the client
+	thin   atomic.Bool                      // each carries a megabyte per second to the client
 	seen   []*atomic.Uint64                 // the last revision of each watch
 	errs   chan error
 
@@ -45,6 +48,9 @@ type trackedConn struct {
 
 func (c *trackedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if c.w.thin.Load() {
+		time.Sleep(time.Duration(n) * time.Microsecond)
+	}
 	if c.w.frozen.Load() {
 		<-c.closed
 		return 0, net.ErrClosed
@@ -314,7 +320,38 @@ func TestBlockedClientWatch(t *testing.T) {
 		s.wantWatches(t, 10)
 		close(unblock)
 		w.wantSeen(time.Second, 10, 20)
-		w.wantConns(fewConns)
+		w.wantConns(2 * fewConns)
+	})
+}
+
+func TestLargeEventDelaysNoSmallOne(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.thin.Store(true)
+		var small, large atomic.Int32
+		for i := range 30 {
+			key, seen := "a", &small
+			if i >= 10 {
+				key, seen = "large", &large
+			}
+			w.all.Go(func() {
+				for _, err := range w.client.Watch(w.ctx, client.Key(key), client.AfterRevision(0)) {
+					if err == nil {
+						seen.Add(1)
+					}
+				}
+			})
+			time.Sleep(time.Second)
+		}
+		s.Apply(t, command.Write(command.Put([]byte("large"), bytes.Repeat([]byte("v"), 200<<10))))
+		time.Sleep(100 * time.Millisecond)
+		s.Put(t, "a")
+		if time.Sleep(100 * time.Millisecond); small.Load() != 10 {
+			t.Errorf("%d watches have seen the small event, want 10", small.Load())
+		}
+		if time.Sleep(time.Minute); large.Load() != 20 {
+			t.Errorf("the large event was seen %d times, want 20", large.Load())
+		}
+		w.wantConns(2 * fewConns)
 	})
 }
 

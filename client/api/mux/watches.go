@@ -21,6 +21,10 @@ const (
 	pingTimeout = 30 * time.Second
 
 	watchPath = "/watch"
+
+	// PreferSmall is the value of a watch's field Prefer with which it ends with the status 413, rather than
+	// get a large event or a backlog. On a thin link, those would delay the other watches of the stream.
+	PreferSmall = "small"
 )
 
 // Watches is the client side of POST /watch, a stream that carries watches. It is safe for concurrent use.
