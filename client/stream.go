@@ -224,14 +224,14 @@ func (c *Client) sendOn(ctx context.Context, s *mux.Conn, e *endpoint, r *call, 
 // isForgotten reports whether err means that the cluster no longer knows if an earlier attempt
 // of the write was applied.
 func isForgotten(err error) bool {
-	var answered *Error
-	return errors.As(err, &answered) && answered.Code == api.CodeIdempotencyKeyExpired
+	answered, is := errors.AsType[*Error](err)
+	return is && answered.Code == api.CodeIdempotencyKeyExpired
 }
 
 // lacksSession reports whether err means that the cluster does not know the write's session.
 func lacksSession(err error) bool {
-	var answered *Error
-	return errors.As(err, &answered) && answered.Code == api.CodeSessionNotFound
+	answered, is := errors.AsType[*Error](err)
+	return is && answered.Code == api.CodeSessionNotFound
 }
 
 // maxUnacknowledged is less than the number of responses the cluster keeps per session.
