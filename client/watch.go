@@ -95,7 +95,7 @@ type watch struct {
 	yield    func(api.Event, error) bool
 	event    api.Event   // the latest, here to save an allocation for each
 	stopped  bool        // the caller left the loop
-	large    bool        // it has met a large event or a backlog; see mux.PreferSmall
+	large    bool        // it has met a large event or a backlog, and no progress event since; see mux.PreferSmall
 	served   bool        // the current node has sent a message
 	failures int         // since the last message
 	refusals refusals    // likewise
@@ -125,8 +125,9 @@ func (w *watch) run(ctx context.Context) error {
 		if w.stopped {
 			return nil
 		}
-		if refused, is := errors.AsType[*mux.RefusedError](err); is && refused.Status == http.StatusRequestEntityTooLarge && !w.large {
-			w.large = true
+		refused, is := errors.AsType[*mux.RefusedError](err)
+		if is && refused.Status == http.StatusRequestEntityTooLarge && !w.large || errors.Is(err, errCaughtUp) {
+			w.large = !w.large
 			continue
 		}
 		if trying.Err() == nil {
@@ -172,7 +173,10 @@ func (w *watch) sharingAt(e *endpoint) *watchSharing {
 	return &e.small
 }
 
-var errStreamEnded = errors.New("keyval: the stream of events ended")
+var (
+	errStreamEnded = errors.New("keyval: the stream of events ended")
+	errCaughtUp    = errors.New("keyval: the watch can return to those with small events")
+)
 
 // follow delivers the events of one node until its stream ends or the caller leaves the loop.
 func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
@@ -198,7 +202,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 			w.giveUp.Reset(w.client.watchTimeout)
 		}
 	}()
-	for {
+	for first := true; ; first = false {
 		m, err := messages.next()
 		if err != nil {
 			return err
@@ -211,6 +215,9 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 		}
 		if err := w.handle(m); err != nil || w.stopped {
 			return err
+		}
+		if w.large && m.event == api.EventProgress && !first {
+			return errCaughtUp
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // The first few watches at an endpoint get a connection each, with GET /watch. The others share one stream,
 // POST /watch, unless an older node or a proxy refuses or delays that. Calls have a stream of their own, so that events
 // never delay them. For the same reason, a shared watch that meets a large event or a backlog moves to a second
-// group, which works like the first.
+// group, which works like the first, until its next progress event.
 
 const (
 	// maxLoneWatches is how many watches of an endpoint do not share a stream.

@@ -50,7 +50,7 @@ type sharedWatches struct {
 	work     chan func() // for the loop
 	helpers  sync.WaitGroup
 	starting *semaphore.Weighted // see maxStartingBytes
-	handing  sync.Mutex          // held by a starting watch while it has a chunk, to bound their memory
+	handing  chan struct{}       // full while a starting watch has a chunk, to bound their memory
 
 	// Only the loop uses these.
 	to       sink
@@ -81,8 +81,8 @@ func (h *Handler) postWatch(w *response, r *http.Request, _ string) error {
 	w.setCommon(header)
 	s := &sharedWatches{
 		h: h, request: r, common: header.Clone(), from: w.streamCaller(), work: make(chan func()),
-		starting: semaphore.NewWeighted(maxStartingBytes),
-		to:       to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(),
+		starting: semaphore.NewWeighted(maxStartingBytes), handing: make(chan struct{}, 1),
+		to: to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(),
 	}
 	// The client may hold as many watches as it could with a connection for each.
 	s.group = h.service.Watches().NewGroupFor(watch.Owner{Client: s.from.Client()})
@@ -283,8 +283,8 @@ func (s *sharedWatches) admit(resp *response, r *http.Request, w *sharedWatch) e
 	if err != nil {
 		return err
 	}
-	s.handing.Lock()
-	defer s.handing.Unlock()
+	s.handing <- struct{}{}
+	defer func() { <-s.handing }()
 	events, err := h.newWatchStream(r, watched, q.keys, s.from, nil)
 	if err != nil {
 		return err

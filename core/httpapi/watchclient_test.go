@@ -342,6 +342,9 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 			})
 			time.Sleep(time.Second)
 		}
+		s.putLarge(t, 1) // they return after this
+		time.Sleep(2 * progressEvery)
+		small.Store(0)
 		s.Apply(t, command.Write(command.Put([]byte("large"), bytes.Repeat([]byte("v"), 200<<10))))
 		time.Sleep(100 * time.Millisecond)
 		s.Put(t, "a")
