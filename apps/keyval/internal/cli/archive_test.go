@@ -24,24 +24,34 @@ import (
 func archived(t *testing.T, node server.Config, flags []string, lines ...string) string {
 	t.Helper()
 	play(t, node, step{"history", ""}) // waits until the new cluster has chosen its format
-	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer stop()
 	dir, exited := filepath.Join(t.TempDir(), "archive"), make(chan int, 1)
 	log, stderr := io.Pipe()
 	go func() {
-		exited <- runProgram(ctx, plugs.Builtin(), append([]string{"keyval", "archive", "run", "-endpoints", node.HTTPAddr, dir}, flags...), io.Discard, stderr)
+		exited <- runProgram(ctx, plugs.Builtin(), append([]string{"keyval", "archive", "run", "-interval=100ms", "-endpoints", node.HTTPAddr, dir}, flags...), io.Discard, stderr)
 		_ = stderr.Close()
 	}()
 	for lines := bufio.NewScanner(log); lines.Scan() && !strings.Contains(lines.Text(), "stored a base"); {
 		t.Log(lines.Text())
 	}
 	playAll(t, node, lines...)
-	for ctx.Err() == nil && !strings.Contains(replay(t, node, "status -o json"), `"from":`) { // the range is reported
-		time.Sleep(100 * time.Millisecond)
+	rest := make(chan []byte)
+	go func() {
+		text, _ := io.ReadAll(log)
+		rest <- text
+	}()
+	// On a busy machine, a stopping archiver may give up on the newest entries.
+	revision := regexp.MustCompile(`"revision": *(\d+)`).FindStringSubmatch(replay(t, node, "status -o json"))[1]
+	for line, want := range map[string]string{"archive list '" + dir + "'": " to r" + revision, "status -o json": `"from":`} {
+		for ctx.Err() == nil && !strings.Contains(replay(t, node, line), want) {
+			time.Sleep(100 * time.Millisecond)
+		}
 	}
+	late := ctx.Err() != nil
 	stop()
-	if rest, _ := io.ReadAll(log); <-exited != 0 {
-		t.Fatalf("the archiver failed: %s", rest)
+	if text := <-rest; <-exited != 0 || late {
+		t.Fatalf("the archiver failed, or did not catch up: %s", text)
 	}
 	return "'" + dir + "'"
 }
