@@ -25,7 +25,7 @@ import (
 const (
 	// streamThreshold is the number of concurrent calls to an endpoint that are many.
 	streamThreshold = 8
-	// Calls recur once an endpoint has had recurringCalls, without a pause of recurringPause. A single command makes fewer.
+	// Calls recur once an endpoint has had recurringCalls, without a pause of recurringPause.
 	recurringCalls = 16
 	recurringPause = time.Minute
 	// The sizes of the largest routine request, and of its response.

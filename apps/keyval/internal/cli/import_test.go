@@ -28,14 +28,25 @@ func intercept(t *testing.T, node server.Config, handle func(http.ResponseWriter
 	t.Helper()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: node.HTTPAddr})
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/stream" { // it would hide the transactions
-			http.NotFound(w, r)
-		} else if !handle(w, r) {
+		if !handle(w, r) {
 			forward.ServeHTTP(w, r)
 		}
 	}))
 	t.Cleanup(proxy.Close)
 	return proxy.URL
+}
+
+func TestCommandOpensNoStreamOrSession(t *testing.T) {
+	node := serveInMemory(t)
+	proxy := intercept(t, node, func(w http.ResponseWriter, r *http.Request) bool {
+		opens := r.URL.Path == "/stream" || r.URL.Path == "/sessions"
+		if opens {
+			t.Errorf("got %s %s", r.Method, r.URL.Path)
+			http.NotFound(w, r)
+		}
+		return opens
+	})
+	play(t, node, step{"import -batch 1 -endpoints " + proxy + settingsFile(50, "x"), "50 keys"})
 }
 
 // Another client writes just before a transaction of an import, which changes a to d and leaves e alone.
