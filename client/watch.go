@@ -125,9 +125,12 @@ func (w *watch) run(ctx context.Context) error {
 		if w.stopped {
 			return nil
 		}
-		refused, is := errors.AsType[*mux.RefusedError](err)
-		if is && refused.Status == http.StatusRequestEntityTooLarge && !w.large || errors.Is(err, errCaughtUp) {
-			w.large = !w.large
+		if refused, is := errors.AsType[*mux.RefusedError](err); is && refused.Status == http.StatusRequestEntityTooLarge && !w.large {
+			w.large = true
+			continue
+		}
+		if errors.Is(err, errCaughtUp) {
+			w.large = false
 			continue
 		}
 		if trying.Err() == nil {

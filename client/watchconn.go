@@ -16,11 +16,13 @@ import (
 // The first few watches at an endpoint get a connection each, with GET /watch. The others share one stream,
 // POST /watch, unless an older node or a proxy refuses or delays that. Calls have a stream of their own, so that events
 // never delay them. For the same reason, a shared watch that meets a large event or a backlog moves to a second
-// group, which works like the first, until its next progress event.
+// group until its next progress event. There, many more watches get a connection each.
 
 const (
-	// maxLoneWatches is how many watches of an endpoint do not share a stream.
-	maxLoneWatches = 4
+	// How many watches of each group do not share a stream. Large events for more than maxLoneLarge
+	// watches saturate a thin link anyway.
+	maxLoneSmall = 4
+	maxLoneLarge = 64
 
 	// longestSilence is how long a watch may be silent. A node sends a progress event every 15 seconds.
 	longestSilence = 45 * time.Second
@@ -55,6 +57,8 @@ func (c *Client) openWatch(ctx context.Context, e *endpoint, sh *watchSharing, r
 
 // watchSharing decides which watches of an endpoint share a stream.
 type watchSharing struct {
+	maxLone int
+
 	mu      sync.Mutex
 	lone    int          // watches with a connection of their own
 	stream  *watchStream // for new watches; nil if there is none
@@ -78,7 +82,7 @@ func (c *Client) joinWatchStream(e *endpoint, sh *watchSharing) *watchStream {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if s := sh.stream; s == nil || s.err != nil || s.watches != nil && s.watches.Ended() {
-		if sh.refused || sh.lone < maxLoneWatches {
+		if sh.refused || sh.lone < sh.maxLone {
 			sh.lone++
 			return nil
 		}

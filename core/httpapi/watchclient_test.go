@@ -186,6 +186,9 @@ func (b delayedBody) Read(p []byte) (int, error) {
 
 const fewConns = 5
 
+// loneLarge is how many watches with large events get a connection each.
+const loneLarge = 64
+
 func TestClientWatchesShareConnection(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
 		w.start(100, nil)
@@ -308,54 +311,65 @@ func TestClientWatchesWithoutStream(t *testing.T) {
 // A loop that blocks delays no other watch and no call, and later gets all events on the same stream.
 func TestBlockedClientWatch(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-		w.start(10, nil)
+		const each = loneLarge + 6 // so that both kinds share a stream
+		w.start(each, nil)
 		unblock := make(chan struct{})
-		w.start(10, func() { <-unblock })
+		w.start(each, func() { <-unblock })
 		s.putLarge(t, 10)
-		w.wantSeen(time.Second, 10, 10)
+		w.wantSeen(time.Second, 10, each)
 		if _, err := w.client.Status(t.Context(), "n1"); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(writeTimeout)
-		s.wantWatches(t, 10)
+		s.wantWatches(t, each)
 		close(unblock)
-		w.wantSeen(time.Second, 10, 20)
-		w.wantConns(2 * fewConns)
+		w.wantSeen(time.Second, 10, 2*each)
+		w.wantConns(fewConns + loneLarge + 1)
 	})
 }
 
 func TestLargeEventDelaysNoSmallOne(t *testing.T) {
-	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-		w.thin.Store(true)
-		var small, large atomic.Int32
-		for i := range 30 {
-			key, seen := "a", &small
-			if i >= 10 {
-				key, seen = "large", &large
-			}
-			w.all.Go(func() {
-				for _, err := range w.client.Watch(w.ctx, client.Key(key), client.AfterRevision(0)) {
-					if err == nil {
-						seen.Add(1)
+	for name, tt := range map[string]struct {
+		small int           // watches, all of which have had a large event
+		ago   time.Duration // that long before
+	}{
+		"just after another": {10, time.Second},
+		"long after another": {100, 3 * progressEvery},
+	} {
+		t.Run(name, func(t *testing.T) {
+			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+				w.thin.Store(true)
+				var small, large atomic.Int32
+				for i := range tt.small + 20 {
+					key, seen := "a", &small
+					if i >= tt.small {
+						key, seen = "large", &large
 					}
+					w.all.Go(func() {
+						for _, err := range w.client.Watch(w.ctx, client.Key(key), client.AfterRevision(0)) {
+							if err == nil {
+								seen.Add(1)
+							}
+						}
+					})
+					time.Sleep(time.Second)
 				}
+				s.putLarge(t, 1)
+				time.Sleep(tt.ago)
+				small.Store(0)
+				s.Apply(t, command.Write(command.Put([]byte("large"), bytes.Repeat([]byte("v"), 200<<10))))
+				time.Sleep(100 * time.Millisecond)
+				s.Put(t, "a")
+				if time.Sleep(100 * time.Millisecond); int(small.Load()) != tt.small {
+					t.Errorf("%d watches have seen the small event, want %d", small.Load(), tt.small)
+				}
+				if time.Sleep(time.Minute); large.Load() != 20 {
+					t.Errorf("the large event was seen %d times, want 20", large.Load())
+				}
+				w.wantConns(fewConns)
 			})
-			time.Sleep(time.Second)
-		}
-		s.putLarge(t, 1) // they return after this
-		time.Sleep(2 * progressEvery)
-		small.Store(0)
-		s.Apply(t, command.Write(command.Put([]byte("large"), bytes.Repeat([]byte("v"), 200<<10))))
-		time.Sleep(100 * time.Millisecond)
-		s.Put(t, "a")
-		if time.Sleep(100 * time.Millisecond); small.Load() != 10 {
-			t.Errorf("%d watches have seen the small event, want 10", small.Load())
-		}
-		if time.Sleep(time.Minute); large.Load() != 20 {
-			t.Errorf("the large event was seen %d times, want 20", large.Load())
-		}
-		w.wantConns(2 * fewConns)
-	})
+		})
+	}
 }
 
 // The end of its context releases a watch at once, even while its loop is blocked.
