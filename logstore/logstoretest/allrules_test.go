@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/hashicorp/raft"
 )
 
 // For every rule, some store passes all earlier rules and fails that one. In a bubble,
@@ -57,5 +59,28 @@ func skipInCI(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("left to make test-all")
+	}
+}
+
+// The time limit applies between two signs of life. A slow store on a busy machine must not look as if it hung.
+func TestLargeRulesShowProgress(t *testing.T) {
+	for _, r := range Rules() {
+		if !r.Large || slices.ContainsFunc(randomRules(), func(random Rule) bool { return random.Name == r.Name }) {
+			continue
+		}
+		t.Run(r.Name, func(t *testing.T) {
+			calls, most := 0, 0 // slow ones, since the last sign
+			count := func() { calls++; most = max(most, calls) }
+			open := twist(func(s *twisted) {
+				count()
+				s.storeLogs = func(logs []*raft.Log) error { count(); return s.session.StoreLogs(logs) }
+				s.close = func() error { count(); return s.session.Close() }
+			})(newShelf())
+			l := quickLab(t, open, 1)
+			l.alive = func() { calls = 0 }
+			if err := r.checkIn(l); err != nil || most != 1 {
+				t.Errorf("got up to %d slow calls without a sign of life, and the error %v; want 1", most, err)
+			}
+		})
 	}
 }

@@ -26,7 +26,7 @@ func TestVerdict(t *testing.T) {
 		{"no restart", func(v *Verdict) { v.Crashes[4].Failures, v.Crashes[4].First = 1, failedToOpen }, Broken, failedToOpen + "\n"},
 		{"no FailStop or AtomicVote", func(v *Verdict) { v.Crashes[5].Failures, v.Crashes[6].Failures = 1, 1 }, Passed, "(keyval's guard makes up for this)"},
 		{"lower limit", func(v *Verdict) {
-			v.Rules = append(v.Rules, RuleResult{Rule: limitRule, Outcome: Broken, Why: acceptsLargest(&lab{open: limitedTo(16 << 20)(newShelf()), dir: t.TempDir()}).Error()})
+			v.Rules = append(v.Rules, RuleResult{Rule: limitRule, Outcome: Broken, Why: acceptsLargest(&lab{open: limitedTo(16 << 20)(newShelf()), dir: t.TempDir(), alive: func() {}}).Error()})
 		}, Passed, "relies on; accepts entries of only about 16 MiB"},
 		{"rule left out", func(v *Verdict) { v.Rules[0].Outcome = Unsupported }, Unchecked, "not checked: 1 of Raft's rules"},
 		{"rule missing", func(v *Verdict) { v.Rules = v.Rules[1:] }, Unchecked, "not checked: 1 of Raft's rules"},

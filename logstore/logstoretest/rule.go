@@ -96,6 +96,13 @@ type lab struct {
 	previous logstore.Store
 }
 
+// in returns a lab like l for another directory.
+func (l *lab) in(dir string) *lab {
+	other := *l
+	other.dir, other.previous = dir, nil
+	return &other
+}
+
 // with opens the store, hands it to do and closes it, also when do panics, so
 // that the directory can be removed.
 func (l *lab) with(o logstore.Options, do func(logstore.Store) error) (err error) {
@@ -103,14 +110,17 @@ func (l *lab) with(o logstore.Options, do func(logstore.Store) error) (err error
 	if l.previous != nil {
 		open = l.reopen
 	}
+	l.alive()
 	s, err := open(l.dir, o)
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
+	l.alive()
 	defer func() {
 		if p := recover(); p != nil {
 			err = panicError(p)
 		}
+		l.alive()
 		if closing := s.Close(); closing != nil {
 			err = errors.Join(err, fmt.Errorf("close: %w", closing))
 		} else {
@@ -126,6 +136,7 @@ func (l *lab) lasting(do, holds func(logstore.Store) error) error {
 		if err := do(s); err != nil {
 			return err
 		}
+		l.alive()
 		return holds(s)
 	})
 	if err != nil || l.volatile {
@@ -182,8 +193,8 @@ func RunVolatile(t *testing.T, open logstore.Opener) {
 	RunWith(t, open, Options{Volatile: true})
 }
 
-// RuleLimitEnv sets the time limit for one rule, such as 30s; the default is two minutes.
-// On an idle machine no rule takes more than a few seconds.
+// RuleLimitEnv sets the time limit for one step of a rule, such as 30s; the default is two minutes.
+// On an idle machine no step takes more than a few seconds.
 const RuleLimitEnv = "KEYVAL_RULE_LIMIT"
 
 // Options are the settings of [RunWith]. The zero value is what [Run] uses.

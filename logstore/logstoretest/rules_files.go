@@ -34,6 +34,7 @@ type filler struct {
 	next, term uint64
 	logs       []*raft.Log // what the store should have
 	files      map[string]bool
+	alive      func() // see lab
 }
 
 // manyFiles fills a store through a dozen changes of files. It then deletes at both ends, and
@@ -44,7 +45,7 @@ func manyFiles(l *lab, batch int) error {
 		return err
 	}
 	// Files that are named after an index get a longer name after the first.
-	f := &filler{dir: fresh.dir, batch: batch, next: 999_999, term: 1}
+	f := &filler{dir: fresh.dir, batch: batch, next: 999_999, term: 1, alive: l.alive}
 	holds := func(s logstore.Store) error { return hasCore(s, f.logs...) }
 	// round deletes the entries between two points of the log, which are given in quarters.
 	round := func(from, to, changes int) func(logstore.Store) error {
@@ -103,6 +104,7 @@ func (f *filler) appendPast(s logstore.Store, changes, limit int) (batches int, 
 			logs[i] = &raft.Log{Index: f.next, Term: f.term, Data: noise()[at:][:filesEntrySize]}
 			f.next++
 		}
+		f.alive()
 		if err := storing(logs...)(s); err != nil {
 			return batches, fmt.Errorf("store entries %d to %d: %w", logs[0].Index, f.next-1, err)
 		}

@@ -89,7 +89,7 @@ func acceptsLargest(l *lab) error {
 // another returns a lab with a new, empty directory.
 func (l *lab) another() (*lab, error) {
 	dir, err := os.MkdirTemp(l.dir, "store")
-	return &lab{open: l.open, dir: dir, volatile: l.volatile, patience: l.patience}, err
+	return l.in(dir), err
 }
 
 // many stores 100,000 entries, cuts the beginning up to cut, and looks at both
@@ -100,6 +100,7 @@ func many(cut uint64) func(*lab) error {
 		return l.lasting(
 			func(s logstore.Store) error {
 				for i := uint64(1); i <= n; i += batch {
+					l.alive()
 					if err := s.StoreLogs(entries(i, i+batch-1, 1)); err != nil {
 						return err
 					}
@@ -153,6 +154,7 @@ func spaceGivenBack(l *lab) error {
 				_, _ = random.Read(data) // never fails
 				logs = append(logs, &raft.Log{Index: i + j, Term: 1, Data: data})
 			}
+			l.alive()
 			if err := s.StoreLogs(logs); err != nil {
 				return err
 			}

@@ -299,15 +299,13 @@ func readOnlyAfterCrash(l *lab) error {
 	if err := os.Mkdir(live, 0o700); err != nil {
 		return err
 	}
-	running := &lab{open: l.open, dir: live, patience: l.patience}
-	err := running.with(logstore.Options{}, func(s logstore.Store) error {
+	err := l.in(live).with(logstore.Options{}, func(s logstore.Store) error {
 		return errors.Join(fill(s), copyFiles(left, live))
 	})
 	if err != nil {
 		return err
 	}
-	killed := &lab{open: l.open, dir: left, patience: l.patience}
-	return killed.with(logstore.Options{ReadOnly: true}, filled)
+	return l.in(left).with(logstore.Options{ReadOnly: true}, filled)
 }
 
 // copyFiles starts over if the store removes a file during the copy, as some do in the

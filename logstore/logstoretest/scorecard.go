@@ -32,7 +32,7 @@ type ScorecardOptions struct {
 	// compaction. The first has at least 100 cuts, and checks large batches and long logs of all shapes.
 	Cuts int
 
-	// Limit is the time limit for one rule, or for one call after a crash; 0 means 30
+	// Limit is the time limit for one step of a rule, or for one call after a crash; 0 means 30
 	// seconds.
 	Limit time.Duration
 
