@@ -54,14 +54,8 @@ bench-kubernetes: build tools-etcd tools-kubernetes tools-kwok ## measure keyval
 	@$(call kubernetes-bench,control-plane,-kubernetes "$$CLONE/bin/tools/kubernetes/bin" -kwok "$$CLONE/bin/tools/kwok/kwok" \
 		-kwok-module "$$(GOWORK=off $(GO) list -C ../../tools/kwok -m -f {{.Dir}} sigs.k8s.io/kwok)")
 
-bench-kubernetes-nodes: build tools-etcd ## find how many Kubernetes nodes keyval and etcd carry with a p99 below 50 ms, in ten minutes
-	@$(call kubernetes-bench,nodes)
-
 bench-pods: build tools-etcd tools-kubernetes ## measure the CPU, memory and restart of keyval and etcd with large pods, in eight minutes and 4 GB
 	@$(call kubernetes-bench,pods,-kubernetes "$$CLONE/bin/tools/kubernetes/bin")
-
-bench-degraded: build tools-etcd ## measure keyval and etcd with slow disks and links, in half an hour: needs strace
-	@$(call kubernetes-bench,degraded)
 
 bench-flood: build tools-etcd ## measure other writes while one prefix sends five times the capacity, beside etcd, in six minutes
 	@$(call kubernetes-bench,flood)

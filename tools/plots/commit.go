@@ -72,8 +72,8 @@ func sampleOf(rounds [][]string, column, part int) (s sample) {
 	return s
 }
 
-// text returns the rows for a number of clients in Markdown, with the durable stores.
-func (t commitTable) text(clients string) string {
+// text returns the rows for one client in Markdown, with the durable stores.
+func (t commitTable) text() string {
 	var b strings.Builder
 	line := func(network, nodes, limit string, cell func(i int) string) {
 		cells := []string{network, nodes, limit}
@@ -87,7 +87,7 @@ func (t commitTable) text(clients string) string {
 	line("network", "nodes", "limit", func(i int) string { return t.stores[i] })
 	line("---", "---:", "---:", func(int) string { return "---:" })
 	for _, r := range t.rows {
-		if r.clients != clients {
+		if r.clients != "1" {
 			continue
 		}
 		line(r.network, r.nodes, number(r.limit.median()), func(i int) string {

@@ -38,7 +38,7 @@ func (p published) pages(root string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	details := map[string]string{"commit.txt, 1 client": p.commit.text("1"), "commit.txt, 64 clients": p.commit.text("64"), steadyFile: tails}
+	details := map[string]string{"commit.txt": p.commit.text(), steadyFile: tails}
 	parts := map[string]map[string]string{
 		"README.md":           {"headline": headline},
 		"docs/performance.md": details,

@@ -31,8 +31,6 @@ var (
 	stores    = []column{{"etcd", "store=etcd"}, {"keyval", "store=keyval"}}
 )
 
-func degraded(name string) selection { return selection{"Degraded", "case=" + name} }
-
 func costs(what string) selection { return selection{"Costs", "what=" + what} }
 
 func millions(what string) selection { return selection{"Millions", "what=" + what} }
@@ -84,10 +82,6 @@ var tables = []table{
 		{"memory, MB", selection{what: "Rollout"}, "peak-MB"},
 		{"CPU when idle, ms/s", selection{what: "Idle"}, "CPU-ms/s"},
 	}},
-	{from: "kubernetes-nodes.txt", columns: stores, rows: []row{
-		{"simulated nodes", selection{what: "Nodes"}, "nodes"},
-		{"memory at that size, MB", selection{what: "Nodes"}, "peak-MB"},
-	}},
 	{from: "pods.txt", columns: stores, rows: []row{
 		{"size of {keys} pods, MB", selection{what: "Pods"}, "data-MB"},
 		{"CPU per creation, µs", selection{what: "Pods"}, "CPU-µs/create"},
@@ -132,29 +126,11 @@ var tables = []table{
 		{"one backup, s", selection{"Backup", "during=backup"}, "s"},
 		{"one restore, s", selection{"Backup", "during=restore"}, "s"},
 	}},
-	{from: "degraded.txt", columns: stores, rows: []row{
-		{"the leader's disk takes 4 s per sync, for 30 s: until latency is normal, s", degraded("leader-disk-4s"), "s-to-normal"},
-		{"leases lost meanwhile, of 20", degraded("leader-disk-4s"), "leases-lost"},
-		{"the same at 200 ms per sync: until latency is normal, s", degraded("leader-disk-200ms"), "s-to-normal"},
-		{"leases lost meanwhile, of 20", degraded("leader-disk-200ms"), "leases-lost"},
-		{"all disks pause for 7 s: from its end to the next write, s", degraded("pause"), "s-to-write"},
-		{"a member catches up on 3 MiB at 1 Mbit/s: % of the link's rate", degraded("catch-up-1"), "%-of-link"},
-		{"the same on 50 MiB at 32 Mbit/s", degraded("catch-up-32"), "%-of-link"},
-		{"the same on 150 MiB at 100 Mbit/s", degraded("catch-up-100"), "%-of-link"},
-		{"a snapshot of 30 MB crosses 16 Mbit/s during writes: bytes sent per byte of data", degraded("snapshot"), "snapshots"},
-		{"until that member has caught up, s", degraded("snapshot"), "s"},
-		{"100 ms round trips: p50 at 100 writes/s, ms", degraded("far-quorum"), "p50-ms-at-100"},
-		{"the same at 2,000 writes/s", degraded("far-quorum"), "p50-ms-at-2000"},
-		{"a non-voter 250 ms away, 1,000 writes/s: lag after 15 s, ms", degraded("far-nonvoter"), "ms-behind"},
-		{"one entry changes 600,000 keys: elections", degraded("slow-apply"), "elections"},
-	}, optional: []row{
-		{"a follower's link is 2.5 s late: outdated reads with `max_stale=500ms`", degraded("late-link"), "outdated-reads"},
-	}},
-	{from: "flood.txt", columns: []column{{"at the leader", "case=flood-leader"}, {"through a follower", "case=flood-follower"}}, rows: []row{
-		{"other writes that fail, %", selection{"Degraded", "store=keyval"}, "%-others-failed"},
-		{"the same on etcd", selection{"Degraded", "store=etcd"}, "%-others-failed"},
-		{"p99 of the other writes, ms", selection{"Degraded", "store=keyval"}, "others-p99-ms"},
-		{"p99 of the flood's accepted writes, ms", selection{"Degraded", "store=keyval"}, "flood-p99-ms"},
+	{from: "flood.txt", columns: []column{{"at the leader", "at=leader"}, {"through a follower", "at=follower"}}, rows: []row{
+		{"other writes that fail, %", selection{"Flood", "store=keyval"}, "%-others-failed"},
+		{"the same on etcd", selection{"Flood", "store=etcd"}, "%-others-failed"},
+		{"p99 of the other writes, ms", selection{"Flood", "store=keyval"}, "others-p99-ms"},
+		{"p99 of the flood's accepted writes, ms", selection{"Flood", "store=keyval"}, "flood-p99-ms"},
 	}},
 }
 

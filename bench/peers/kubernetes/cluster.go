@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"time"
 
@@ -24,20 +22,8 @@ type store struct {
 	tls     bool
 	parent  string // of the cluster's directory
 
-	flags       []string // more of etcd's
-	keyvalFlags []string // which etcd lacks
-	linked      bool     // members reach each other through links
-	alone       bool     // there is one member
-}
-
-func (s store) isEtcd() bool { return s.name == "etcd" }
-
-// run runs a client command of keyval.
-func (s store) run(ctx context.Context, args ...string) error {
-	if out, err := exec.CommandContext(ctx, s.command[0], args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("keyval %s: %w: %s", args[0], err, out)
-	}
-	return nil
+	linked bool // members reach each other through links
+	alone  bool // there is one member
 }
 
 func (s store) String() string {
@@ -94,16 +80,13 @@ func (s store) with(ctx context.Context, f func(*cluster) error) (err error) {
 // command returns what the command lines of all members have in common.
 func (c *cluster) command(s store) []string {
 	command := append(slices.Clone(s.command), servers.LargeQuota)
-	if !s.isEtcd() {
-		command = slices.Insert(command, 1, s.keyvalFlags...)
-	}
 	if s.tls {
 		for _, prefix := range []string{"--", "--peer-"} {
 			command = append(command, prefix+"client-cert-auth", prefix+"trusted-ca-file="+c.Path(caCert),
 				prefix+"cert-file="+c.Path(serverCert), prefix+"key-file="+c.Path(serverKey))
 		}
 	}
-	return append(command, s.flags...)
+	return command
 }
 
 // link adds a link to target, and returns its address.

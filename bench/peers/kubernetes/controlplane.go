@@ -39,6 +39,7 @@ func (b *controlPlaneBenchmark) register(f *flag.FlagSet, p *plan) {
 	f.StringVar(&b.kwokModule, "kwok-module", "", "`directory` of the Go module sigs.k8s.io/kwok, which has its stages")
 	f.IntVar(&b.nodes, "nodes", 150, "number of nodes")
 	f.IntVar(&b.pods, "pods", 600, "number of pods")
+	const leasePeriod = 10 * time.Second // in which each kubelet renews its lease
 	f.DurationVar(&b.idle, "idle", leasePeriod, "how long the idle cluster is measured")
 }
 

@@ -1,9 +1,7 @@
 // Command kubernetes measures keyval and etcd as the store of Kubernetes.
 //
 //	kubernetes control-plane  a real control plane creates nodes and pods
-//	kubernetes nodes          a search for the most nodes that the store carries
 //	kubernetes pods           one member stores and updates large pods
-//	kubernetes degraded       slow disks, thin links and long distances; needs strace
 //	kubernetes flood          other writes while one prefix sends five times the capacity
 //
 // Unless noted, a store has three members. They start with the same etcd flags and serve etcd's

@@ -1,71 +1,11 @@
 package main
 
 import (
-	"context"
-	"errors"
 	"io"
 	"maps"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 )
-
-func TestSearch(t *testing.T) {
-	const first, most, percent = 10_000, 150_000, 10
-	for _, capacity := range []int{0, 101, 3000, 9999, first, 27_000, most - 1, most, 2 * most} {
-		var tried []int
-		got, err := search(first, most, percent, func(n int) (bool, error) {
-			if n > most || slices.Contains(tried, n) || len(tried) > 12 {
-				t.Fatalf("capacity %d: tried %d after %v", capacity, n, tried)
-			}
-			tried = append(tried, n)
-			return n <= capacity, nil
-		})
-		if want := min(capacity, most); err != nil || got > want || got+got*percent/100 < want {
-			t.Errorf("capacity %d: got %d, %v; want at most %d %% less than %d", capacity, got, err, percent, want)
-		}
-	}
-	broken := errors.New("broken")
-	if _, err := search(first, most, percent, func(int) (bool, error) { return true, broken }); !errors.Is(err, broken) {
-		t.Errorf("got error %v, want %v", err, broken)
-	}
-}
-
-func TestSchedule(t *testing.T) {
-	got, last := map[kind]int{}, time.Duration(0)
-	for _, a := range schedule(7, podPeriod) {
-		if a.at < last || a.at >= podPeriod {
-			t.Fatalf("arrival at %s follows one at %s", a.at, last)
-		}
-		last = a.at
-		got[a.kind]++
-	}
-	if want := map[kind]int{renewLease: 7 * 60, reportStatus: 7 * 2, replacePod: 7}; !maps.Equal(got, want) {
-		t.Errorf("got %v arrivals by kind, want %v", got, want)
-	}
-}
-
-// A trial must fail exactly when its 99th percentile reaches the limit.
-func TestTallyAgreesWithPercentile(t *testing.T) {
-	for _, planned := range []int{1, 99, 100, 250, 300} {
-		for slow := range min(planned, 4) + 1 {
-			ctx, fail := context.WithCancelCause(t.Context())
-			took := &tally{limit: time.Second, planned: int64(planned), fail: fail}
-			for i := range planned {
-				if i < slow {
-					took.record(time.Second, nil)
-				} else {
-					took.record(time.Millisecond, nil)
-				}
-			}
-			if failed, p99 := ctx.Err() != nil, took.percentile(99); failed != (p99 >= time.Second) {
-				t.Errorf("%d of %d slow: failed is %t with a p99 of %s", slow, planned, failed, p99)
-			}
-			fail(nil)
-		}
-	}
-}
 
 func TestParseStoreRequests(t *testing.T) {
 	got, err := parseStoreRequests(`# TYPE etcd_request_duration_seconds histogram
@@ -108,10 +48,10 @@ func TestReport(t *testing.T) {
 func TestBadArguments(t *testing.T) {
 	for args, want := range map[string]string{
 		"":                                 "usage",
-		"nodes -rounds 0":                  "-rounds must be positive",
-		"nodes -tls maybe":                 "-tls",
-		"nodes -duration -1s":              "-duration must be positive",
-		"nodes -stores consul":             "unknown store",
+		"flood -rounds 0":                  "-rounds must be positive",
+		"flood -tls maybe":                 "-tls",
+		"pods -pods -1":                    "-pods must be positive",
+		"flood -stores consul":             "unknown store",
 		"control-plane -nodes 1 -pods 111": "-pods is too large",
 	} {
 		if err := run(t.Context(), strings.Fields(args), io.Discard); err == nil || !strings.Contains(err.Error(), want) {

@@ -40,13 +40,11 @@ type plan struct {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	benchmarks := map[string]benchmark{
 		"control-plane": new(controlPlaneBenchmark),
-		"nodes":         new(nodesBenchmark),
 		"pods":          new(podsBenchmark),
-		"degraded":      &degradedBenchmark{cases: degradedCases()},
-		"flood":         &degradedBenchmark{cases: floodCases()},
+		"flood":         floodBenchmark{},
 	}
 	if len(args) == 0 || benchmarks[args[0]] == nil {
-		return errors.New("usage: kubernetes control-plane|nodes|pods|degraded|flood [flags]")
+		return errors.New("usage: kubernetes control-plane|pods|flood [flags]")
 	}
 	b, f := benchmarks[args[0]], flag.NewFlagSet(args[0], flag.ContinueOnError)
 	p := plan{stores: "etcd,keyval", tls: "off", rounds: 3}

@@ -58,10 +58,11 @@ func (b *podsBenchmark) measure(ctx context.Context, s store) (all []result, err
 }
 
 func (b *podsBenchmark) measureWrites(ctx context.Context, c *cluster) ([]figure, error) {
-	r, err := newResource(c, "pods/default", timestampSize)
+	client, err := c.connect()
 	if err != nil {
 		return nil, err
 	}
+	r := &resource{client: client, prefix: "/registry/pods/default/"}
 	unmapped := servers.TrackUnmapped(c.Nodes[0].Process)
 	defer unmapped()
 	var watching sync.WaitGroup

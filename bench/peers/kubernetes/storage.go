@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"sync"
@@ -21,14 +19,11 @@ const requestTimeout = 10 * time.Second
 // A resource is a kind of object, such as pods. It sends the requests that the API server's
 // storage layer sends, and has its own client, as it does there.
 type resource struct {
-	client  *clientv3.Client
-	prefix  string
-	epoch   time.Time
-	padding string // random, and as long as an object without its timestamp
+	client *clientv3.Client
+	prefix string
 
 	written, watched atomic.Int64 // the highest revisions so far
 	watchErr         atomic.Pointer[error]
-	watchDelays      atomic.Pointer[latencies] // from sending a write to its event
 }
 
 // An object is a key and the revision of its last write, which is 0 until it is created.
@@ -37,78 +32,7 @@ type object struct {
 	revision atomic.Int64
 }
 
-// A value begins with the time of its write, since the resource's epoch.
-const timestampSize = 8
-
-// newResource connects to c. The resource's objects have size bytes.
-func newResource(c *cluster, name string, size int) (*resource, error) {
-	client, err := c.connect()
-	if err != nil {
-		return nil, err
-	}
-	padding := make([]byte, size-timestampSize)
-	_, _ = rand.Read(padding) // it never fails
-	r := &resource{client: client, prefix: "/registry/" + name + "/", epoch: time.Now(), padding: string(padding)}
-	r.watchDelays.Store(new(latencies))
-	return r, nil
-}
-
-func (r *resource) value() string {
-	return string(binary.BigEndian.AppendUint64(nil, uint64(time.Since(r.epoch)))) + r.padding
-}
-
-// preload creates n objects in large transactions.
-func (r *resource) preload(ctx context.Context, n int) ([]object, error) {
-	const batch, writers = 64, 4
-	objects, errs := make([]object, n), make([]error, writers)
-	var wg sync.WaitGroup
-	for w := range writers {
-		wg.Go(func() {
-			for from := w * batch; from < n && errs[w] == nil; from += writers * batch {
-				errs[w] = r.createBatch(ctx, objects[from:min(from+batch, n)], from)
-			}
-		})
-	}
-	wg.Wait()
-	return objects, errors.Join(errs...)
-}
-
-func (r *resource) createBatch(ctx context.Context, objects []object, first int) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	puts := make([]clientv3.Op, len(objects))
-	for i := range objects {
-		objects[i].key = fmt.Sprint(r.prefix, "object-", first+i)
-		puts[i] = clientv3.OpPut(objects[i].key, r.value())
-	}
-	resp, err := r.client.Txn(ctx).Then(puts...).Commit()
-	if err != nil {
-		return fmt.Errorf("creating objects in %s: %w", r.prefix, err)
-	}
-	for i := range objects {
-		objects[i].revision.Store(resp.Header.Revision)
-	}
-	return nil
-}
-
-// put creates or updates o.
-func (r *resource) put(ctx context.Context, o *object, options ...clientv3.OpOption) error {
-	return r.commit(ctx, o, clientv3.OpPut(o.key, r.value(), options...))
-}
-
-func (r *resource) delete(ctx context.Context, o *object) error {
-	return r.commit(ctx, o, clientv3.OpDelete(o.key))
-}
-
-// get reads o, linearizably.
-func (r *resource) get(ctx context.Context, o *object) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	_, err := r.client.Get(ctx, o.key)
-	return err
-}
-
-// commit applies op if o is unchanged, and otherwise reads o and returns an error.
+// commit applies op if o is unchanged, and otherwise returns an error.
 func (r *resource) commit(ctx context.Context, o *object, op clientv3.Op) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -121,12 +45,7 @@ func (r *resource) commit(ctx context.Context, o *object, op clientv3.Op) error 
 	if err != nil {
 		return err
 	}
-	if !resp.Succeeded { // an earlier write took effect after it had timed out
-		for _, read := range resp.Responses {
-			for _, kv := range read.GetResponseRange().GetKvs() {
-				o.revision.Store(kv.ModRevision)
-			}
-		}
+	if !resp.Succeeded {
 		return fmt.Errorf("%s has changed since revision %d", o.key, revision)
 	}
 	o.revision.Store(resp.Header.Revision)
@@ -136,31 +55,19 @@ func (r *resource) commit(ctx context.Context, o *object, op clientv3.Op) error 
 	return nil
 }
 
-// openWatch opens a watch like that of the API server's watch cache, and returns once the
-// store has confirmed it.
-func openWatch(ctx context.Context, client *clientv3.Client, prefix string) (clientv3.WatchChan, error) {
-	responses := client.Watch(clientv3.WithRequireLeader(ctx), prefix,
+// watch opens a watch like that of the API server's watch cache, and returns once the store has
+// confirmed it. It consumes the events in a goroutine of wg until ctx is done.
+func (r *resource) watch(ctx context.Context, wg *sync.WaitGroup) error {
+	responses := r.client.Watch(clientv3.WithRequireLeader(ctx), r.prefix,
 		clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithProgressNotify(), clientv3.WithCreatedNotify())
 	if first := <-responses; !first.Created || first.Err() != nil {
-		return nil, errors.Join(fmt.Errorf("cannot watch %s", prefix), first.Err())
-	}
-	return responses, nil
-}
-
-// watch consumes the resource's events in a goroutine of wg until ctx is done.
-func (r *resource) watch(ctx context.Context, wg *sync.WaitGroup) error {
-	responses, err := openWatch(ctx, r.client, r.prefix)
-	if err != nil {
-		return err
+		return errors.Join(fmt.Errorf("cannot watch %s", r.prefix), first.Err())
 	}
 	wg.Go(func() {
 		var cause error
 		for resp := range responses {
 			cause = resp.Err()
 			for _, e := range resp.Events {
-				if len(e.Kv.Value) >= timestampSize {
-					r.watchDelays.Load().add(time.Since(r.epoch) - time.Duration(binary.BigEndian.Uint64(e.Kv.Value)))
-				}
 				r.watched.Store(e.Kv.ModRevision)
 			}
 		}

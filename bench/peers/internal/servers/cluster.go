@@ -33,7 +33,7 @@ type Cluster struct {
 // flags after the command. Call KillAll even if it fails.
 func (c *Cluster) Open(ctx context.Context, size int, command ...string) error {
 	for i := range size {
-		if _, err := c.NewMember(fmt.Sprint("member", i)); err != nil {
+		if err := c.addMember(fmt.Sprint("member", i)); err != nil {
 			return err
 		}
 	}
@@ -44,21 +44,21 @@ func (c *Cluster) Open(ctx context.Context, size int, command ...string) error {
 	return c.AwaitAll(ctx)
 }
 
-// NewMember adds a node without a command.
-func (c *Cluster) NewMember(name string) (*fleet.Node, error) {
+// addMember adds a node without a command.
+func (c *Cluster) addMember(name string) error {
 	addrs, err := fleet.FreeAddrs(2)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	n := &fleet.Node{ID: name, Dir: c.Path(name), HTTP: addrs[0], Raft: addrs[1], Etcd: true, HTTPS: c.TLS != nil}
 	n.Access.TLS = c.TLS
 	if c.Advertise != nil {
 		if n.AdvertisedRaft, err = c.Advertise(n.Raft); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	c.Nodes = append(c.Nodes, n)
-	return n, nil
+	return nil
 }
 
 // Dial returns a client that uses the endpoints in turn.
