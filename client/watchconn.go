@@ -76,8 +76,8 @@ type watchStream struct {
 	err     error
 }
 
-// joinWatchStream returns the stream for a new watch, which may still be opening. If it returns nil, it
-// has counted the watch as a lone one.
+// joinWatchStream returns the stream for a new watch. It may still be opening: the watch then waits, because it would
+// keep a connection of its own for good. If it returns nil, it has counted the watch as a lone one.
 func (c *Client) joinWatchStream(e *endpoint, sh *watchSharing) *watchStream {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
