@@ -55,7 +55,6 @@ func (o Options) authorization() (string, *tls.Config, error) {
 func newEndpoint(at string) *endpoint {
 	u, err := url.Parse(at)
 	e := &endpoint{url: at, cleartext: err != nil || u.Scheme != "https" && !isLoopback(u.Hostname())}
-	e.small.maxLone, e.large.maxLone = maxLoneSmall, maxLoneLarge
 	e.inUse.Store(newScope())
 	return e
 }

@@ -28,7 +28,7 @@ type endpoint struct {
 	fastest          atomic.Int64          // the duration of its fastest call; 0 if unknown
 	inUse            atomic.Pointer[scope] // ends when the endpoint is abandoned
 	callers, watches waiters
-	small, large     watchSharing // by what their watches have received
+	sharing          watchSharing
 
 	local      mux.Local    // nil unless the node is embedded in this process
 	calls      atomic.Int32 // in flight

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/client/internal/onecluster"
 )
@@ -95,7 +94,6 @@ type watch struct {
 	yield    func(api.Event, error) bool
 	event    api.Event   // the latest, here to save an allocation for each
 	stopped  bool        // the caller left the loop
-	large    bool        // it has met a large event or a backlog, and no progress event since; see mux.PreferSmall
 	served   bool        // the current node has sent a message
 	failures int         // since the last message
 	refusals refusals    // likewise
@@ -125,16 +123,8 @@ func (w *watch) run(ctx context.Context) error {
 		if w.stopped {
 			return nil
 		}
-		if refused, is := errors.AsType[*mux.RefusedError](err); is && refused.Status == http.StatusRequestEntityTooLarge && !w.large {
-			w.large = true
-			continue
-		}
-		if errors.Is(err, errCaughtUp) {
-			w.large = false
-			continue
-		}
 		if trying.Err() == nil {
-			w.sharingAt(e).failed(err)
+			e.sharing.failed(err)
 		}
 		err = c.checkReplaced(trying, r, err)
 		switch {
@@ -169,17 +159,7 @@ func (w *watch) run(ctx context.Context) error {
 	return fmt.Errorf("%w: the watch could not reconnect within %v: %w", ErrUnavailable, c.watchTimeout, failure)
 }
 
-func (w *watch) sharingAt(e *endpoint) *watchSharing {
-	if w.large {
-		return &e.large
-	}
-	return &e.small
-}
-
-var (
-	errStreamEnded = errors.New("keyval: the stream of events ended")
-	errCaughtUp    = errors.New("keyval: the watch can return to those with small events")
-)
+var errStreamEnded = errors.New("keyval: the stream of events ended")
 
 // follow delivers the events of one node until its stream ends or the caller leaves the loop.
 func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
@@ -188,7 +168,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 		return err
 	}
 	w.client.join(e, &e.callers, callSilence)
-	events, err := w.client.openWatch(ctx, e, w.sharingAt(e), r)
+	events, err := w.client.openWatch(ctx, e, r)
 	e.callers.leave()
 	if err != nil {
 		return err
@@ -205,7 +185,7 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 			w.giveUp.Reset(w.client.watchTimeout)
 		}
 	}()
-	for first := true; ; first = false {
+	for {
 		m, err := messages.next()
 		if err != nil {
 			return err
@@ -218,9 +198,6 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 		}
 		if err := w.handle(m); err != nil || w.stopped {
 			return err
-		}
-		if w.large && m.event == api.EventProgress && !first {
-			return errCaughtUp
 		}
 	}
 }

@@ -15,14 +15,11 @@ import (
 
 // The first few watches at an endpoint get a connection each, with GET /watch. The others share one stream,
 // POST /watch, unless an older node or a proxy refuses or delays that. Calls have a stream of their own, so that events
-// never delay them. For the same reason, a shared watch that meets a large event or a backlog moves to a second
-// group until its next progress event. There, many more watches get a connection each.
+// never delay them.
 
 const (
-	// How many watches of each group do not share a stream. Large events for more than maxLoneLarge
-	// watches saturate a thin link anyway.
-	maxLoneSmall = 4
-	maxLoneLarge = 64
+	// maxLoneWatches is how many watches of an endpoint do not share a stream.
+	maxLoneWatches = 4
 
 	// longestSilence is how long a watch may be silent. A node sends a progress event every 15 seconds.
 	longestSilence = 45 * time.Second
@@ -41,24 +38,22 @@ type eventSource interface {
 
 // openWatch sends the request of a watch to e, and waits until it is accepted. The result fails when ctx
 // ends, e is abandoned, or the connection stays silent.
-func (c *Client) openWatch(ctx context.Context, e *endpoint, sh *watchSharing, r *call) (eventSource, error) {
-	if s := c.joinWatchStream(e, sh); s != nil {
-		events, err := c.openShared(ctx, e, sh, s, r)
+func (c *Client) openWatch(ctx context.Context, e *endpoint, r *call) (eventSource, error) {
+	if s := c.joinWatchStream(e); s != nil {
+		events, err := c.openShared(ctx, e, s, r)
 		if err == nil {
 			return events, nil
 		}
-		if sh.leave(s); !errors.Is(err, mux.ErrNoStreams) {
+		if e.sharing.leave(s); !errors.Is(err, mux.ErrNoStreams) {
 			return nil, err
 		}
-		sh.addLone(1)
+		e.sharing.addLone(1)
 	}
-	return c.openLone(ctx, e, sh, r)
+	return c.openLone(ctx, e, r)
 }
 
 // watchSharing decides which watches of an endpoint share a stream.
 type watchSharing struct {
-	maxLone int
-
 	mu      sync.Mutex
 	lone    int          // watches with a connection of their own
 	stream  *watchStream // for new watches; nil if there is none
@@ -78,17 +73,18 @@ type watchStream struct {
 
 // joinWatchStream returns the stream for a new watch. It may still be opening: the watch then waits, because it would
 // keep a connection of its own for good. If it returns nil, it has counted the watch as a lone one.
-func (c *Client) joinWatchStream(e *endpoint, sh *watchSharing) *watchStream {
+func (c *Client) joinWatchStream(e *endpoint) *watchStream {
+	sh := &e.sharing
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if s := sh.stream; s == nil || s.err != nil || s.watches != nil && s.watches.Ended() {
-		if sh.refused || sh.lone < sh.maxLone {
+		if sh.refused || sh.lone < maxLoneWatches {
 			sh.lone++
 			return nil
 		}
 		ctx, cancel := context.WithCancel(e.inUse.Load().ctx)
 		sh.stream = &watchStream{opened: make(chan struct{}), close: cancel}
-		go c.openWatchStream(ctx, e, sh, sh.stream)
+		go c.openWatchStream(ctx, e, sh.stream)
 	}
 	sh.stream.users++
 	return sh.stream
@@ -123,16 +119,16 @@ func (sh *watchSharing) failed(why error) {
 }
 
 // openWatchStream opens s, which then lasts until ctx ends.
-func (c *Client) openWatchStream(ctx context.Context, e *endpoint, sh *watchSharing, s *watchStream) {
+func (c *Client) openWatchStream(ctx context.Context, e *endpoint, s *watchStream) {
 	watches, err := c.dialWatches(ctx, e)
 	if err == nil {
 		context.AfterFunc(ctx, watches.Close)
 	}
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
+	e.sharing.mu.Lock()
+	defer e.sharing.mu.Unlock()
 	s.watches, s.err = watches, err
 	if errors.Is(err, mux.ErrNoStreams) {
-		sh.refused = true
+		e.sharing.refused = true
 	}
 	close(s.opened)
 }
@@ -186,7 +182,7 @@ type sharedWatch struct {
 }
 
 // openShared returns [mux.ErrNoStreams] if the watch needs a connection of its own.
-func (c *Client) openShared(ctx context.Context, e *endpoint, sh *watchSharing, s *watchStream, r *call) (eventSource, error) {
+func (c *Client) openShared(ctx context.Context, e *endpoint, s *watchStream, r *call) (eventSource, error) {
 	select {
 	case <-s.opened:
 	case <-ctx.Done():
@@ -199,9 +195,6 @@ func (c *Client) openShared(ctx context.Context, e *endpoint, sh *watchSharing, 
 	if id := r.state.id(); id != "" {
 		o.Fields = o.Fields.With(api.HeaderCluster, id)
 	}
-	if sh == &e.small {
-		o.Fields = o.Fields.With("Prefer", mux.PreferSmall)
-	}
 	if !o.Fits() {
 		return nil, mux.ErrNoStreams
 	}
@@ -212,7 +205,7 @@ func (c *Client) openShared(ctx context.Context, e *endpoint, sh *watchSharing, 
 	}
 	e.answered()
 	r.state.observe(cluster, r.minRevision)
-	return &sharedWatch{feed, sh, s}, nil
+	return &sharedWatch{feed, &e.sharing, s}, nil
 }
 
 // sharedWatchError converts the error of a watch that was not accepted.
@@ -241,14 +234,14 @@ type loneWatch struct {
 }
 
 // openLone opens a watch that was counted as a lone one.
-func (c *Client) openLone(ctx context.Context, e *endpoint, sh *watchSharing, r *call) (eventSource, error) {
+func (c *Client) openLone(ctx context.Context, e *endpoint, r *call) (eventSource, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	silence, stop := time.AfterFunc(longestSilence, cancel), context.AfterFunc(e.inUse.Load().ctx, cancel)
 	release := func() {
 		stop()
 		silence.Stop()
 		cancel()
-		sh.addLone(-1)
+		e.sharing.addLone(-1)
 	}
 	resp, err := c.open(ctx, e, r) //nolint:bodyclose // Close does
 	if err != nil {

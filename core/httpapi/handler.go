@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -154,6 +155,7 @@ type Handler struct {
 	sender  sender
 
 	readDeadline sharedDeadline // of linearizable reads
+	heldEvents   atomic.Int64   // see maxHeldBytes
 
 	accounts accounts
 	restorer *restorer

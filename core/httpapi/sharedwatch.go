@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"net/url"
 	"os"
@@ -33,6 +34,11 @@ const (
 	// as its frame plus startingBytes, so there are at most 4096.
 	maxStartingBytes = 8 << 20
 	startingBytes    = 2 << 10
+
+	// maxHeldBytes bounds the events that wait for room in all windows of a node. Further ones are sent without.
+	maxHeldBytes = 32 << 20
+	// maxProgressBytes exceeds the size of a progress event.
+	maxProgressBytes = 1 << 10
 
 	// sharedWatchBytes is what a watch takes beyond the hub's estimate. BenchmarkSharedWatches measures the sum.
 	sharedWatchBytes = 256
@@ -67,8 +73,10 @@ type sharedWatch struct {
 	*watchStream // nil until it has started
 	on           *sharedWatches
 	number       uint64
-	unread       int         // bytes that the client has not acknowledged
-	stalled      *time.Timer // runs while it is behind and its window is full; nil otherwise
+	room         int64       // bytes that it may send; negative if it has exceeded its window
+	held         [][]byte    // events that wait for room
+	heldBytes    int64       // their size, including the parts that were sent
+	stalled      *time.Timer // runs while it has more to send and no room; nil otherwise
 	stop         func()      // cancels its start, or ends its supervision
 }
 
@@ -196,11 +204,11 @@ func (s *sharedWatches) doWaitingWork() {
 func (s *sharedWatches) handle(o *mux.Operation) {
 	s.lastUsed = time.Now()
 	w := s.all[o.Number]
-	read, err := strconv.ParseUint(string(o.Body), 10, 31)
+	room, err := strconv.ParseUint(string(o.Body), 10, 31)
 	switch {
 	case o.Method == http.MethodGet && w == nil && o.Number != 0:
 		ctx, cancel := context.WithCancel(s.ctx)
-		w = &sharedWatch{on: s, number: o.Number, stop: cancel}
+		w = &sharedWatch{on: s, number: o.Number, room: mux.Window, stop: cancel}
 		s.all[w.number] = w
 		s.helpers.Go(func() {
 			defer s.starting.Release(startingCost(o))
@@ -209,7 +217,7 @@ func (s *sharedWatches) handle(o *mux.Operation) {
 		})
 	case o.Method == http.MethodPatch && o.Target == pathWatch && err == nil:
 		if w != nil {
-			s.acknowledge(w, int(read))
+			s.grant(w, int64(room))
 		}
 	case o.Method == http.MethodDelete && o.Target == pathWatch && o.Number != 0:
 		if w != nil {
@@ -290,7 +298,6 @@ func (s *sharedWatches) admit(resp *response, r *http.Request, w *sharedWatch) e
 		return err
 	}
 	events.to, events.place, place = w, place, ratelimit.Place{}
-	events.small = r.Header.Get("Prefer") == mux.PreferSmall
 	if !s.do(func() { s.begin(w, events) }) {
 		events.leave()
 	}
@@ -313,9 +320,11 @@ func (s *sharedWatches) begin(w *sharedWatch, events *watchStream) {
 	s.schedule(w)
 }
 
-// deliver sends one chunk of a watch, if it is behind and the client has room.
+// deliver sends up to a chunk of a watch, if it has more and the client has room.
 func (s *sharedWatches) deliver(w *sharedWatch) {
-	if w.watch.Behind() && w.unread < mux.Window {
+	if len(w.held) > 0 {
+		w.release(min(w.room, watch.ChunkBytes))
+	} else if w.watch.Behind() && w.room > 0 {
 		at, _, err := w.Changes(w.watch.At())
 		if err == nil {
 			err = w.watch.Advance(at)
@@ -330,22 +339,38 @@ func (s *sharedWatches) deliver(w *sharedWatch) {
 
 // schedule makes a watch wait for changes, for the client, or behind the others that have more to send.
 func (s *sharedWatches) schedule(w *sharedWatch) {
-	if !w.watch.Behind() {
+	if !w.hasMore() {
 		w.watch.Await()
 		return
 	}
 	w.watch.Yield()
-	if w.unread < mux.Window {
+	if w.room > 0 {
 		s.behind = append(s.behind, w)
 		return
 	}
-	w.stalled = time.AfterFunc(writeTimeout, func() { s.do(func() { s.finish(w, os.ErrDeadlineExceeded) }) })
+	w.stalled = time.AfterFunc(writeTimeout, func() { s.do(func() { s.expire(w) }) })
 }
 
-// acknowledge records that the client has read more bytes of a watch.
-func (s *sharedWatches) acknowledge(w *sharedWatch, bytes int) {
-	w.unread = max(0, w.unread-bytes)
+func (w *sharedWatch) hasMore() bool { return len(w.held) > 0 || w.watch.Behind() }
+
+// grant lets a watch send more bytes.
+func (s *sharedWatches) grant(w *sharedWatch, bytes int64) {
+	w.room += bytes
 	if w.stalled != nil && bytes > 0 && w.stalled.Stop() {
+		w.stalled = nil
+		s.schedule(w)
+	}
+}
+
+// expire stops waiting for a client that grants a watch no room. The cause may be a saturated link, so the
+// held events are sent anyway, or no attempt would ever deliver them.
+func (s *sharedWatches) expire(w *sharedWatch) {
+	switch {
+	case s.all[w.number] != w:
+	case w.watch.Behind():
+		s.finish(w, os.ErrDeadlineExceeded)
+	default:
+		w.release(math.MaxInt64)
 		w.stalled = nil
 		s.schedule(w)
 	}
@@ -360,7 +385,7 @@ func (s *sharedWatches) reportProgress() {
 		})
 	}
 	for _, w := range s.of {
-		if w.watch.Behind() || w.unread >= mux.Window {
+		if w.hasMore() || w.room < maxProgressBytes { // nothing would release a held one
 			continue
 		}
 		if _, err := w.Quiet(w.watch.SkipQuiet()); err != nil {
@@ -374,18 +399,14 @@ func (s *sharedWatches) finish(w *sharedWatch, why error) {
 	if s.all[w.number] != w {
 		return
 	}
-	last := &mux.Result{Status: http.StatusOK}
-	switch {
-	case errors.Is(why, errNotSmall):
-		last = problemResult(&failure{status: http.StatusRequestEntityTooLarge, code: api.CodeAnswerTooLarge, detail: why.Error()})
-	case errors.Is(why, os.ErrDeadlineExceeded):
+	if errors.Is(why, os.ErrDeadlineExceeded) {
 		w.logNotReading()
-	default:
+	} else {
 		w.fail(why)
 	}
+	w.release(math.MaxInt64)
 	s.remove(w)
-	last.Number = w.number
-	s.send(last)
+	s.send(&mux.Result{Number: w.number, Status: http.StatusOK})
 }
 
 func problemResult(f *failure) *mux.Result {
@@ -397,6 +418,7 @@ func problemResult(f *failure) *mux.Result {
 func (s *sharedWatches) remove(w *sharedWatch) {
 	delete(s.all, w.number)
 	w.stop()
+	w.forgetHeld()
 	if w.stalled != nil {
 		w.stalled.Stop()
 	}
@@ -422,11 +444,45 @@ func (s *sharedWatches) close() {
 	}
 }
 
-// write implements [sink]. If it fails, the whole stream ends.
+// write implements [sink]. It holds what exceeds the window, because on a thin link a large event would delay
+// those of the other watches. If sending fails, the whole stream ends.
 func (w *sharedWatch) write(text []byte) error {
-	w.unread += len(text)
-	w.on.send(&mux.Result{Number: w.number, Status: http.StatusPartialContent, Body: text})
+	size := int64(len(text))
+	if len(w.held) == 0 && size <= w.room {
+		w.sendPiece(text)
+		return nil
+	}
+	w.held, w.heldBytes = append(w.held, text), w.heldBytes+size
+	if w.on.h.heldEvents.Add(size) > maxHeldBytes {
+		w.release(math.MaxInt64)
+	} else {
+		w.release(w.room)
+	}
 	return nil
+}
+
+// release sends up to n of the held bytes.
+func (w *sharedWatch) release(n int64) {
+	for n > 0 && len(w.held) > 0 {
+		size := min(n, int64(len(w.held[0])))
+		w.sendPiece(w.held[0][:size])
+		if n, w.held[0] = n-size, w.held[0][size:]; len(w.held[0]) == 0 {
+			w.held = w.held[1:]
+		}
+	}
+	if len(w.held) == 0 {
+		w.forgetHeld()
+	}
+}
+
+func (w *sharedWatch) forgetHeld() {
+	w.on.h.heldEvents.Add(-w.heldBytes)
+	w.held, w.heldBytes = nil, 0
+}
+
+func (w *sharedWatch) sendPiece(text []byte) {
+	w.room -= int64(len(text))
+	w.on.send(&mux.Result{Number: w.number, Status: http.StatusPartialContent, Body: text})
 }
 
 // send queues a result, and flushes once there is a chunk's worth.

@@ -284,6 +284,67 @@ func TestMalformedFramesEndWatches(t *testing.T) {
 	}
 }
 
+// wantEvents reads the given number of bytes of a watch's events.
+func (r rawWatches) wantEvents(number uint64, size int) (text []byte) {
+	r.t.Helper()
+	for len(text) < size {
+		got, err := mux.ReadResult(r.results, 1<<20)
+		if err != nil || got.Number != number || got.Status != http.StatusPartialContent {
+			r.t.Fatalf("after %d bytes: got status %d for %d, %v; want events of %d", len(text), got.Status, got.Number, err, number)
+		}
+		text = append(text, got.Body...)
+	}
+	return text
+}
+
+func TestEventsWaitForRoom(t *testing.T) {
+	// Each ends the wait, and says whether the rest of the event follows.
+	for name, end := range map[string]func(*watched, rawWatches) (rest bool){
+		"room":    func(_ *watched, r rawWatches) bool { r.send(1, "PATCH /watch", "200000"); return true },
+		"timeout": func(*watched, rawWatches) bool { time.Sleep(writeTimeout); return true },
+		"the end": func(_ *watched, r rawWatches) bool { r.send(1, "DELETE /watch", ""); r.want(1, 200, ""); return false },
+	} {
+		t.Run(name, func(t *testing.T) {
+			serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+				r := s.openRaw(t)
+				r.send(1, "GET /watch?key=a", "")
+				text := r.wantEvents(1, 1)
+				s.putLarge(t, 1)
+				text = append(text, r.wantEvents(1, mux.Window-len(text))...)
+				r.send(1, "PATCH /watch", "5")
+				if text = append(text, r.wantEvents(1, 5)...); len(text) != mux.Window+5 {
+					t.Fatalf("got %d bytes, want %d", len(text), mux.Window+5)
+				}
+				if end(s, r) {
+					for !bytes.HasSuffix(text, []byte("}\n\n")) {
+						text = append(text, r.wantEvents(1, 1)...)
+					}
+					s.wantWatches(t, 1)
+				}
+				r.send(2, "DELETE /watch", "") // which the node answers after all of that
+				r.want(2, 200, "")
+				if held := s.handler.heldEvents.Load(); held != 0 {
+					t.Errorf("the node still counts %d held bytes", held)
+				}
+			})
+		})
+	}
+}
+
+func TestHeldEventsAreBounded(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		s.handler.heldEvents.Store(maxHeldBytes)
+		r := s.openRaw(t)
+		r.send(1, "GET /watch?key=a", "")
+		r.want(1, 206, "event: progress")
+		s.putLarge(t, 1)
+		began := time.Now()
+		if r.wantEvents(1, 100<<10); time.Since(began) >= time.Second {
+			t.Errorf("the event was held for %v", time.Since(began))
+		}
+	})
+}
+
 func TestUnreadStreamLosesItsWatches(t *testing.T) {
 	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		r := s.openRaw(t)

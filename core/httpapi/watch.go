@@ -305,8 +305,6 @@ type watchStream struct {
 	from   *service.Caller
 	place  ratelimit.Place
 
-	small bool // see mux.PreferSmall
-
 	sending sync.Mutex // held for whole events
 }
 
@@ -500,13 +498,8 @@ func (s *watchStream) awaitDisconnect(ctx context.Context, conn *connection, lea
 	awaitDisconnect(ctx, conn, probeAfter/10, ask, leave)
 }
 
-var errNotSmall = errors.New("the watch has more to send at once than it prefers: resume it elsewhere, without Prefer")
-
 // send writes text in chunks, each with its own deadline.
 func (s *watchStream) send(text []byte) error {
-	if s.small && len(text) > watch.ChunkBytes {
-		return errNotSmall
-	}
 	s.sending.Lock()
 	defer s.sending.Unlock()
 	for len(text) > 0 {

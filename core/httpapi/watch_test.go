@@ -22,7 +22,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/forkbikash/keyval/client/api"
-	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/command/commandpb"
 	"github.com/forkbikash/keyval/core/fsm"
@@ -395,7 +394,7 @@ func TestSlowWatch(t *testing.T) {
 		}
 		buffered := 0 // a pipe has no buffer
 		if s.shared {
-			buffered = 1 + mux.Window/(100<<10)
+			buffered = 3 // the client holds 256 KiB, and the node completes the last event
 		}
 		if rest, _ := io.ReadAll(slow.text); strings.Count(string(rest), "event: put") != buffered || strings.Contains(string(rest), "event: error") {
 			t.Errorf("it was sent %d bytes, want %d events", len(rest), buffered)

@@ -186,9 +186,6 @@ func (b delayedBody) Read(p []byte) (int, error) {
 
 const fewConns = 5
 
-// loneLarge is how many watches with large events get a connection each.
-const loneLarge = 64
-
 func TestClientWatchesShareConnection(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
 		w.start(100, nil)
@@ -311,7 +308,7 @@ func TestClientWatchesWithoutStream(t *testing.T) {
 // A loop that blocks delays no other watch and no call, and later gets all events on the same stream.
 func TestBlockedClientWatch(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-		const each = loneLarge + 6 // so that both kinds share a stream
+		const each = 10
 		w.start(each, nil)
 		unblock := make(chan struct{})
 		w.start(each, func() { <-unblock })
@@ -324,52 +321,37 @@ func TestBlockedClientWatch(t *testing.T) {
 		s.wantWatches(t, each)
 		close(unblock)
 		w.wantSeen(time.Second, 10, 2*each)
-		w.wantConns(fewConns + loneLarge + 1)
+		w.wantConns(fewConns)
 	})
 }
 
 func TestLargeEventDelaysNoSmallOne(t *testing.T) {
-	for name, tt := range map[string]struct {
-		small int           // watches, all of which have had a large event
-		ago   time.Duration // that long before
-	}{
-		"just after another": {10, time.Second},
-		"long after another": {100, 3 * progressEvery},
-	} {
-		t.Run(name, func(t *testing.T) {
-			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-				w.thin.Store(true)
-				var small, large atomic.Int32
-				for i := range tt.small + 20 {
-					key, seen := "a", &small
-					if i >= tt.small {
-						key, seen = "large", &large
-					}
-					w.all.Go(func() {
-						for _, err := range w.client.Watch(w.ctx, client.Key(key), client.AfterRevision(0)) {
-							if err == nil {
-								seen.Add(1)
-							}
-						}
-					})
-					time.Sleep(time.Second)
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.thin.Store(true)
+		w.start(10, nil)
+		s.putLarge(t, 1)
+		w.wantSeen(2*time.Second, 1, 10)
+		var large atomic.Int32
+		w.all.Go(func() {
+			for _, err := range w.client.Watch(w.ctx, client.Key("large"), client.AfterRevision(1)) {
+				if err == nil {
+					large.Add(1)
 				}
-				s.putLarge(t, 1)
-				time.Sleep(tt.ago)
-				small.Store(0)
-				s.Apply(t, command.Write(command.Put([]byte("large"), bytes.Repeat([]byte("v"), 200<<10))))
-				time.Sleep(100 * time.Millisecond)
-				s.Put(t, "a")
-				if time.Sleep(100 * time.Millisecond); int(small.Load()) != tt.small {
-					t.Errorf("%d watches have seen the small event, want %d", small.Load(), tt.small)
-				}
-				if time.Sleep(time.Minute); large.Load() != 20 {
-					t.Errorf("the large event was seen %d times, want 20", large.Load())
-				}
-				w.wantConns(fewConns)
-			})
+			}
 		})
-	}
+		time.Sleep(time.Second)
+		w.front.Store(new(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a watch has reconnected") })))
+		s.Apply(t, command.Write(command.Put([]byte("a"), nil), command.Put([]byte("large"), bytes.Repeat([]byte("v"), 1<<20))))
+		w.wantSeen(300*time.Millisecond, 2, 10)
+		s.Put(t, "a")
+		if w.wantSeen(300*time.Millisecond, 3, 10); large.Load() != 0 {
+			t.Error("the large event has arrived before the small ones")
+		}
+		if time.Sleep(time.Second); large.Load() != 1 {
+			t.Error("the large event has not arrived at the rate of the link")
+		}
+		w.wantConns(fewConns)
+	})
 }
 
 // The end of its context releases a watch at once, even while its loop is blocked.

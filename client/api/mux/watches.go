@@ -10,10 +10,14 @@ import (
 )
 
 const (
-	// Window is how many unacknowledged bytes of a watch make a node stop reading its changes.
-	Window = 256 << 10
-	// acknowledgeEvery is how many bytes a feed reads before it tells the node.
-	acknowledgeEvery = Window / 4
+	// Window is how many bytes a node may send of a new watch. The client grants room for more.
+	Window = 32 << 10
+	// A feed widens its window, up to maxWindow, by twice what its reader has taken within the last round trip
+	// and windowSlack. So the window doubles until the link is full, and the link never queues much of one watch.
+	maxWindow   = 4 << 20
+	windowSlack = 50 * time.Millisecond
+	// maxUnread is how much a feed holds for a slow reader.
+	maxUnread = 256 << 10
 
 	// A stream of watches is pinged every pingEvery, which also keeps proxies from closing it. It is
 	// broken if nothing arrives within pingTimeout of a ping.
@@ -21,10 +25,6 @@ const (
 	pingTimeout = 30 * time.Second
 
 	watchPath = "/watch"
-
-	// PreferSmall is the value of a watch's field Prefer with which it ends with the status 413, rather than
-	// get a large event or a backlog. On a thin link, those would delay the other watches of the stream.
-	PreferSmall = "small"
 )
 
 // Watches is the client side of POST /watch, a stream that carries watches. It is safe for concurrent use.
@@ -80,7 +80,7 @@ func (w *Watches) Close() {
 // must close the feed, which also ends with ctx.
 func (w *Watches) Start(ctx context.Context, o *Operation) *Feed {
 	c := w.c
-	f := &Feed{c: c}
+	f := &Feed{c: c, room: Window}
 	f.changed.L = &c.mu
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +102,7 @@ func (c *Conn) post(o *Operation) {
 	c.wake.Signal()
 }
 
-// A Feed receives the events of one watch. It holds about a [Window] of them, so a slow reader never blocks the stream.
+// A Feed receives the events of one watch. It grants room only for those that it can hold, so a slow reader never blocks the stream.
 type Feed struct {
 	c      *Conn
 	number uint64
@@ -111,7 +111,10 @@ type Feed struct {
 	// Guarded by c.mu.
 	changed sync.Cond
 	pieces  [][]byte
-	read    int // bytes that were not acknowledged yet
+	unread  int       // bytes of pieces
+	room    int       // bytes that the node may still send
+	recent  int       // bytes that were taken recently; see maxWindow
+	taken   time.Time // when the last piece was
 	err     error
 }
 
@@ -120,6 +123,8 @@ func (f *Feed) add(r Result) {
 	switch r.Status {
 	case http.StatusPartialContent:
 		f.pieces = append(f.pieces, r.Body)
+		f.unread, f.room = f.unread+len(r.Body), f.room-len(r.Body)
+		f.grant()
 		f.changed.Signal()
 	case http.StatusOK:
 		f.end(io.EOF)
@@ -162,11 +167,21 @@ func (f *Feed) Next() ([]byte, error) {
 	}
 	piece := f.pieces[0]
 	f.pieces[0], f.pieces = nil, f.pieces[1:]
-	if f.read += len(piece); f.read >= acknowledgeEvery && f.err == nil {
-		f.c.post(&Operation{Number: f.number, Method: http.MethodPatch, Target: watchPath, Body: strconv.AppendInt(nil, int64(f.read), 10)})
-		f.read = 0
-	}
+	now := time.Now()
+	kept := max(0, 1-float64(now.Sub(f.taken))/float64(f.c.firstPing+windowSlack))
+	f.recent, f.taken = int(float64(f.recent)*kept)+len(piece), now
+	f.unread -= len(piece)
+	f.grant()
 	return piece, nil
+}
+
+// grant refills the window, unless that would add little. The caller must hold c.mu.
+func (f *Feed) grant() {
+	window := Window + 2*min(f.recent, maxWindow/2)
+	if more := min(window, max(window, maxUnread)-f.unread) - f.room; more >= window/4 && f.err == nil {
+		f.room += more
+		f.c.post(&Operation{Number: f.number, Method: http.MethodPatch, Target: watchPath, Body: strconv.AppendInt(nil, int64(more), 10)})
+	}
 }
 
 // Close ends the watch.
