@@ -12,10 +12,10 @@ import (
 const (
 	// Window is how many bytes a node may send of a new watch. The client grants room for more.
 	Window = 32 << 10
-	// A feed widens its window, up to maxWindow, by twice what its reader has taken within the last round trip
-	// and windowSlack. So the window doubles until the link is full, and the link never queues much of one watch.
+	// A feed widens its window, up to maxWindow, by what its reader takes in two round trips and windowSlack.
+	// So the window doubles until the link is full, and the link never queues much of one watch.
 	maxWindow   = 4 << 20
-	windowSlack = 50 * time.Millisecond
+	windowSlack = 100 * time.Millisecond
 	// maxUnread is how much a feed holds for a slow reader.
 	maxUnread = 256 << 10
 
@@ -113,8 +113,9 @@ type Feed struct {
 	pieces  [][]byte
 	unread  int       // bytes of pieces
 	room    int       // bytes that the node may still send
-	recent  int       // bytes that were taken recently; see maxWindow
-	taken   time.Time // when the last piece was
+	extra   int       // widens the window; see maxWindow
+	taken   int       // bytes that the reader has taken
+	since   time.Time // since then
 	err     error
 }
 
@@ -167,17 +168,24 @@ func (f *Feed) Next() ([]byte, error) {
 	}
 	piece := f.pieces[0]
 	f.pieces[0], f.pieces = nil, f.pieces[1:]
-	now := time.Now()
-	kept := max(0, 1-float64(now.Sub(f.taken))/float64(f.c.firstPing+windowSlack))
-	f.recent, f.taken = int(float64(f.recent)*kept)+len(piece), now
+	f.count(len(piece))
 	f.unread -= len(piece)
 	f.grant()
 	return piece, nil
 }
 
+// count measures the reader's rate. Pieces arrive in bursts, so a measurement must span the gap between two.
+func (f *Feed) count(bytes int) {
+	f.taken += bytes
+	if took, period := time.Since(f.since), 2*f.c.firstPing+windowSlack; took >= period/4 {
+		f.extra = int(min(float64(f.taken)*float64(period)/float64(took), maxWindow))
+		f.taken, f.since = 0, time.Now()
+	}
+}
+
 // grant refills the window, unless that would add little. The caller must hold c.mu.
 func (f *Feed) grant() {
-	window := Window + 2*min(f.recent, maxWindow/2)
+	window := Window + f.extra
 	if more := min(window, max(window, maxUnread)-f.unread) - f.room; more >= window/4 && f.err == nil {
 		f.room += more
 		f.c.post(&Operation{Number: f.number, Method: http.MethodPatch, Target: watchPath, Body: strconv.AppendInt(nil, int64(more), 10)})

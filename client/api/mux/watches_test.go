@@ -22,7 +22,7 @@ func TestWindowOpensOnDistantLink(t *testing.T) {
 		const roundTrip = 200 * time.Millisecond
 		f, deliver := fedFeed(roundTrip)
 		for trip := range 10 {
-			if least := min(Window<<trip, maxWindow); f.room < least || f.room > Window+maxWindow {
+			if least := min(Window/2<<trip, maxWindow); f.room < least || f.room > Window+maxWindow {
 				t.Fatalf("after %d round trips, there is room for %d bytes; want %d to %d", trip, f.room, least, Window+maxWindow)
 			}
 			deliver(f.room)
@@ -36,10 +36,13 @@ func TestWindowStaysSmallOnThinLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const perSecond = 150_000
 		f, deliver := fedFeed(time.Millisecond)
-		for range 1000 {
-			time.Sleep(time.Second / 100)
-			deliver(perSecond / 100)
-			if _, _ = f.Next(); f.room <= 0 || f.room > perSecond/3 {
+		for range 100 {
+			time.Sleep(time.Duration(f.room) * time.Second / perSecond)
+			for _, piece := range []int{f.room / 4, f.room - f.room/4} { // in a burst
+				deliver(piece)
+				_, _ = f.Next()
+			}
+			if f.room <= 0 || f.room > perSecond/3 {
 				t.Fatalf("there is room for %d bytes, want some, and less than a third of a second's", f.room)
 			}
 		}
