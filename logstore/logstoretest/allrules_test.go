@@ -4,6 +4,8 @@ package logstoretest
 
 import (
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -65,21 +67,35 @@ func skipInCI(t *testing.T) {
 // The time limit applies between two signs of life. A slow store on a busy machine must not look as if it hung.
 func TestLargeRulesShowProgress(t *testing.T) {
 	for _, r := range Rules() {
-		if !r.Large || slices.ContainsFunc(randomRules(), func(random Rule) bool { return random.Name == r.Name }) {
+		if !r.Large {
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {
 			calls, most := 0, 0 // slow ones, since the last sign
-			count := func() { calls++; most = max(most, calls) }
+			var mu sync.Mutex
+			count := func() {
+				mu.Lock()
+				defer mu.Unlock()
+				calls++
+				most = max(most, calls)
+			}
 			open := twist(func(s *twisted) {
 				count()
 				s.storeLogs = func(logs []*raft.Log) error { count(); return s.session.StoreLogs(logs) }
 				s.close = func() error { count(); return s.session.Close() }
 			})(newShelf())
 			l := quickLab(t, open, 1)
-			l.alive = func() { calls = 0 }
-			if err := r.checkIn(l); err != nil || most != 1 {
-				t.Errorf("got up to %d slow calls without a sign of life, and the error %v; want 1", most, err)
+			l.alive = func() {
+				mu.Lock()
+				defer mu.Unlock()
+				calls = 0
+			}
+			want := 1
+			if strings.HasPrefix(r.Name, "random") {
+				want = 60 // others run concurrently with that one
+			}
+			if err := r.checkIn(l); err != nil || most == 0 || most > want {
+				t.Errorf("got up to %d slow calls without a sign of life, and the error %v; want %d", most, err, want)
 			}
 		})
 	}

@@ -170,6 +170,8 @@ type driver struct {
 
 	// together runs functions concurrently.
 	together func(...func() error) error
+	// alive is called between the calls of a request, which may be hundreds; see lab.
+	alive func()
 
 	// held has entries that were stored or read, with their sums. Raft keeps such entries
 	// for its state machine and its followers while it makes other calls.
@@ -264,6 +266,9 @@ func (d *driver) write(q request, a *reply) error {
 		defer close(done)
 		defer begin()
 		for i, c := range q.Calls[:main] {
+			if i > 0 {
+				d.alive()
+			}
 			if c.Kind != stepTerm || i == main-1 { // or the reads would fill a cache before the call that matters
 				begin()
 			}

@@ -51,7 +51,7 @@ func (c Cause) String() string {
 	case causeHiddenName:
 		return fmt.Sprintf("misses a directory sync for %s, which ext4 hides (fix: fsync the directory after creating a file)", files)
 	case causeName:
-		return fmt.Sprintf("misses a directory sync for %s (fix: fsync the directory after creating, renaming or removing a file)", files)
+		return fmt.Sprintf("misses a directory sync for %s (fix: fsync the directory after creating, renaming or removing a file; if it does, empty a temporary file that a crash has left before reusing it)", files)
 	case causeData:
 		return fmt.Sprintf("can lose data, because it depends on unsynced writes to %s (fix: fsync a file before acknowledging or referring to its contents)", files)
 	case causeNameAndData:

@@ -67,16 +67,17 @@ func crashChild(open logstore.Opener) {
 		check(in.Decode(&o))
 		watch := watchdog{limit: o.Limit}
 		watch.begin()
+		d.alive = func() {
+			watch.begin()
+			check(out.Encode(crashReport{Alive: true}))
+		}
 		var report crashReport
 		var err error
 		switch {
 		case o.Request != nil:
 			report.Reply, err = d.do(*o.Request)
 		case o.Rule != "":
-			err = checkOrdered(open, o, func() {
-				watch.begin()
-				check(out.Encode(crashReport{Alive: true}))
-			})
+			err = checkOrdered(open, o, d.alive)
 		case o.Probe:
 			report.Sync, err = syncprobe.Run(o.Dir, open, logstore.Options{})
 		}

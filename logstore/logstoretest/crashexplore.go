@@ -546,6 +546,8 @@ func (k *crashKit) faults() {
 	k.compacted = cuts == fullCuts && !e.awaiting
 	switch {
 	case k.failures() > 0 || k.stopped():
+	case changes == 0 && e.awaiting:
+		k.part(cutsPart).Note = fmt.Sprintf("began no new file and compacted none while it appended %d MiB, so neither was checked", highest)
 	case changes == 0:
 		k.part(cutsPart).Note = fmt.Sprintf("began no new file while it appended %d MiB, so no such change was checked", highest)
 	case fileSize > filesSize:

@@ -421,7 +421,7 @@ const shrinkTime = 5 * time.Second
 
 // takeSteps calls do with a run on a new store, and then reads all of it, also after reopening.
 func (l *lab) takeSteps(do func(*run) error) (*run, error) {
-	d := &driver{open: l.open, together: together}
+	d := &driver{open: l.open, together: together, alive: l.alive}
 	r := &run{model: newModel(), volatile: l.volatile, reads: math.MaxInt}
 	r.ask = func(q request) (a reply, err error) {
 		l.alive()
