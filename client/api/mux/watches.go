@@ -102,7 +102,8 @@ func (c *Conn) post(o *Operation) {
 	c.wake.Signal()
 }
 
-// A Feed receives the events of one watch. It grants room only for those that it can hold, so a slow reader never blocks the stream.
+// A Feed receives the events of one watch. It grants room only for those that it can hold, so a slow
+// reader never blocks the stream.
 type Feed struct {
 	c      *Conn
 	number uint64
