@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"net/http"
 	"runtime/debug"
-	"sync/atomic"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -155,7 +154,6 @@ type Handler struct {
 	sender  sender
 
 	readDeadline sharedDeadline // of linearizable reads
-	heldEvents   atomic.Int64   // see maxHeldBytes
 
 	accounts accounts
 	restorer *restorer

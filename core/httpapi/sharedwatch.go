@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"net/http"
 	"net/url"
 	"os"
@@ -35,10 +34,8 @@ const (
 	maxStartingBytes = 8 << 20
 	startingBytes    = 2 << 10
 
-	// maxHeldBytes bounds the events that wait for room in all windows of a node. Further ones are sent without.
-	maxHeldBytes = 32 << 20
-	// maxProgressBytes exceeds the size of a progress event.
-	maxProgressBytes = 1 << 10
+	// Events of up to smallBytes do not wait for room in the stream's window, and so overtake large ones.
+	smallBytes = 4 << 10
 
 	// sharedWatchBytes is what a watch takes beyond the hub's estimate. BenchmarkSharedWatches measures the sum.
 	sharedWatchBytes = 256
@@ -63,8 +60,10 @@ type sharedWatches struct {
 	all      map[uint64]*sharedWatch // by number, including those that are starting
 	of       map[*watch.Watch]*sharedWatch
 	behind   []*sharedWatch // have more to send, and room for it; served round-robin. Some may have ended
+	room     int64          // bytes that the stream may send; negative if small events have exceeded its window
+	starved  bool           // the last tick found no room, and none was granted since
 	results  []byte         // waiting to be sent
-	broken   error          // why nothing more can be sent
+	broken   bool           // nothing more can be sent
 	lastUsed time.Time      // of the last operation
 }
 
@@ -73,9 +72,8 @@ type sharedWatch struct {
 	*watchStream // nil until it has started
 	on           *sharedWatches
 	number       uint64
-	room         int64       // bytes that it may send; negative if it has exceeded its window
-	held         [][]byte    // events that wait for room
-	heldBytes    int64       // their size, including the parts that were sent
+	room         int64       // bytes that it may send, if the stream may too
+	held         [][]byte    // the rest of a chunk, which waits for room
 	stalled      *time.Timer // runs while it has more to send and no room; nil otherwise
 	stop         func()      // cancels its start, or ends its supervision
 }
@@ -90,7 +88,7 @@ func (h *Handler) postWatch(w *response, r *http.Request, _ string) error {
 	s := &sharedWatches{
 		h: h, request: r, common: header.Clone(), from: w.streamCaller(), work: make(chan func()),
 		starting: semaphore.NewWeighted(maxStartingBytes), handing: make(chan struct{}, 1),
-		to: to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(),
+		to: to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(), room: mux.Window,
 	}
 	// The client may hold as many watches as it could with a connection for each.
 	s.group = h.service.Watches().NewGroupFor(watch.Owner{Client: s.from.Client()})
@@ -162,7 +160,7 @@ func (s *sharedWatches) loop() {
 	defer tick.Stop()
 	for s.ctx.Err() == nil {
 		var more <-chan struct{}
-		if len(s.behind) > 0 {
+		if len(s.behind) > 0 && s.room > 0 {
 			more = alwaysReady
 		}
 		select {
@@ -180,6 +178,7 @@ func (s *sharedWatches) loop() {
 			}
 		case <-tick.C:
 			s.reportProgress()
+			s.checkRoom()
 		case <-s.h.service.Watches().Ended():
 			s.end(watch.ErrClosed)
 		case <-s.ctx.Done():
@@ -216,7 +215,9 @@ func (s *sharedWatches) handle(o *mux.Operation) {
 			s.start(ctx, w, o)
 		})
 	case o.Method == http.MethodPatch && o.Target == pathWatch && err == nil:
-		if w != nil {
+		if o.Number == 0 {
+			s.room, s.starved = s.room+int64(room), s.starved && room == 0
+		} else if w != nil {
 			s.grant(w, int64(room))
 		}
 	case o.Method == http.MethodDelete && o.Target == pathWatch && o.Number != 0:
@@ -323,7 +324,7 @@ func (s *sharedWatches) begin(w *sharedWatch, events *watchStream) {
 // deliver sends up to a chunk of a watch, if it has more and the client has room.
 func (s *sharedWatches) deliver(w *sharedWatch) {
 	if len(w.held) > 0 {
-		w.release(min(w.room, watch.ChunkBytes))
+		w.release()
 	} else if w.watch.Behind() && w.room > 0 {
 		at, _, err := w.Changes(w.watch.At())
 		if err == nil {
@@ -348,7 +349,7 @@ func (s *sharedWatches) schedule(w *sharedWatch) {
 		s.behind = append(s.behind, w)
 		return
 	}
-	w.stalled = time.AfterFunc(writeTimeout, func() { s.do(func() { s.expire(w) }) })
+	w.stalled = time.AfterFunc(writeTimeout, func() { s.do(func() { s.finish(w, os.ErrDeadlineExceeded) }) })
 }
 
 func (w *sharedWatch) hasMore() bool { return len(w.held) > 0 || w.watch.Behind() }
@@ -362,18 +363,12 @@ func (s *sharedWatches) grant(w *sharedWatch, bytes int64) {
 	}
 }
 
-// expire stops waiting for a client that grants a watch no room. The cause may be a saturated link, so the
-// held events are sent anyway, or no attempt would ever deliver them.
-func (s *sharedWatches) expire(w *sharedWatch) {
-	switch {
-	case s.all[w.number] != w:
-	case w.watch.Behind():
-		s.finish(w, os.ErrDeadlineExceeded)
-	default:
-		w.release(math.MaxInt64)
-		w.stalled = nil
-		s.schedule(w)
+// checkRoom ends a stream whose client has granted it no room since the last call.
+func (s *sharedWatches) checkRoom() {
+	if s.starved {
+		s.breakOff(os.ErrDeadlineExceeded)
 	}
+	s.starved = s.room <= 0 && len(s.behind) > 0
 }
 
 // reportProgress sends their position to the watches that wait for changes, and ends an unused stream.
@@ -385,7 +380,7 @@ func (s *sharedWatches) reportProgress() {
 		})
 	}
 	for _, w := range s.of {
-		if w.hasMore() || w.room < maxProgressBytes { // nothing would release a held one
+		if w.hasMore() || w.room <= 0 {
 			continue
 		}
 		if _, err := w.Quiet(w.watch.SkipQuiet()); err != nil {
@@ -394,7 +389,8 @@ func (s *sharedWatches) reportProgress() {
 	}
 }
 
-// finish ends a watch that has begun, unless it has ended already, and tells the client why.
+// finish ends a watch that has begun, unless it has ended already, and tells the client why. In the middle
+// of an event it cannot, and the client finds out when it resumes.
 func (s *sharedWatches) finish(w *sharedWatch, why error) {
 	if s.all[w.number] != w {
 		return
@@ -404,7 +400,6 @@ func (s *sharedWatches) finish(w *sharedWatch, why error) {
 	} else {
 		w.fail(why)
 	}
-	w.release(math.MaxInt64)
 	s.remove(w)
 	s.send(&mux.Result{Number: w.number, Status: http.StatusOK})
 }
@@ -418,7 +413,7 @@ func problemResult(f *failure) *mux.Result {
 func (s *sharedWatches) remove(w *sharedWatch) {
 	delete(s.all, w.number)
 	w.stop()
-	w.forgetHeld()
+	w.held = nil
 	if w.stalled != nil {
 		w.stalled.Stop()
 	}
@@ -444,44 +439,28 @@ func (s *sharedWatches) close() {
 	}
 }
 
-// write implements [sink]. It holds what exceeds the window, because on a thin link a large event would delay
-// those of the other watches. If sending fails, the whole stream ends.
+// write implements [sink]. It holds what exceeds a window, because on a thin link that would delay the
+// events of the other watches. If sending fails, the whole stream ends.
 func (w *sharedWatch) write(text []byte) error {
-	size := int64(len(text))
-	if len(w.held) == 0 && size <= w.room {
+	if len(w.held) == 0 && int64(len(text)) <= max(smallBytes, min(w.room, w.on.room)) {
 		w.sendPiece(text)
-		return nil
-	}
-	w.held, w.heldBytes = append(w.held, text), w.heldBytes+size
-	if w.on.h.heldEvents.Add(size) > maxHeldBytes {
-		w.release(math.MaxInt64)
 	} else {
-		w.release(w.room)
+		w.held = append(w.held, text)
 	}
 	return nil
 }
 
-// release sends up to n of the held bytes.
-func (w *sharedWatch) release(n int64) {
-	for n > 0 && len(w.held) > 0 {
-		size := min(n, int64(len(w.held[0])))
-		w.sendPiece(w.held[0][:size])
-		if n, w.held[0] = n-size, w.held[0][size:]; len(w.held[0]) == 0 {
-			w.held = w.held[1:]
-		}
+// release sends as much of the first held piece as both windows allow.
+func (w *sharedWatch) release() {
+	size := min(w.room, w.on.room, int64(len(w.held[0])))
+	w.sendPiece(w.held[0][:size])
+	if w.held[0] = w.held[0][size:]; len(w.held[0]) == 0 {
+		w.held[0], w.held = nil, w.held[1:]
 	}
-	if len(w.held) == 0 {
-		w.forgetHeld()
-	}
-}
-
-func (w *sharedWatch) forgetHeld() {
-	w.on.h.heldEvents.Add(-w.heldBytes)
-	w.held, w.heldBytes = nil, 0
 }
 
 func (w *sharedWatch) sendPiece(text []byte) {
-	w.room -= int64(len(text))
+	w.room, w.on.room = w.room-int64(len(text)), w.on.room-int64(len(text))
 	w.on.send(&mux.Result{Number: w.number, Status: http.StatusPartialContent, Body: text})
 }
 
@@ -493,13 +472,19 @@ func (s *sharedWatches) send(r *mux.Result) {
 }
 
 func (s *sharedWatches) flush() {
-	if len(s.results) > 0 && s.broken == nil {
-		if s.broken = s.to.write(s.results); errors.Is(s.broken, os.ErrDeadlineExceeded) {
-			s.h.opts.Logger.Info("closed a stream of watches: its client is not reading", "client", s.from.Addr())
+	if len(s.results) > 0 && !s.broken {
+		if err := s.to.write(s.results); err != nil {
+			s.breakOff(err)
 		}
 	}
-	if s.broken != nil {
-		s.end(nil)
-	}
 	s.results = s.results[:0]
+}
+
+// breakOff ends a stream on which nothing more can be sent.
+func (s *sharedWatches) breakOff(why error) {
+	if errors.Is(why, os.ErrDeadlineExceeded) {
+		s.h.opts.Logger.Info("closed a stream of watches: its client is not reading", "client", s.from.Addr())
+	}
+	s.broken = true
+	s.end(nil)
 }

@@ -297,51 +297,58 @@ func (r rawWatches) wantEvents(number uint64, size int) (text []byte) {
 	return text
 }
 
-func TestEventsWaitForRoom(t *testing.T) {
-	// Each ends the wait, and says whether the rest of the event follows.
-	for name, end := range map[string]func(*watched, rawWatches) (rest bool){
-		"room":    func(_ *watched, r rawWatches) bool { r.send(1, "PATCH /watch", "200000"); return true },
-		"timeout": func(*watched, rawWatches) bool { time.Sleep(writeTimeout); return true },
-		"the end": func(_ *watched, r rawWatches) bool { r.send(1, "DELETE /watch", ""); r.want(1, 200, ""); return false },
-	} {
-		t.Run(name, func(t *testing.T) {
-			serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
-				r := s.openRaw(t)
-				r.send(1, "GET /watch?key=a", "")
-				text := r.wantEvents(1, 1)
-				s.putLarge(t, 1)
-				text = append(text, r.wantEvents(1, mux.Window-len(text))...)
-				r.send(1, "PATCH /watch", "5")
-				if text = append(text, r.wantEvents(1, 5)...); len(text) != mux.Window+5 {
-					t.Fatalf("got %d bytes, want %d", len(text), mux.Window+5)
-				}
-				if end(s, r) {
-					for !bytes.HasSuffix(text, []byte("}\n\n")) {
-						text = append(text, r.wantEvents(1, 1)...)
-					}
-					s.wantWatches(t, 1)
-				}
-				r.send(2, "DELETE /watch", "") // which the node answers after all of that
-				r.want(2, 200, "")
-				if held := s.handler.heldEvents.Load(); held != 0 {
-					t.Errorf("the node still counts %d held bytes", held)
-				}
-			})
-		})
+// openHeld returns a stream whose watch 1 has used up both windows in the middle of an event. Its watch 2 is idle.
+func (s *watched) openHeld(t *testing.T) rawWatches {
+	r := s.openRaw(t)
+	r.send(2, "GET /watch?key=b", "")
+	sent := len(r.wantEvents(2, 1))
+	r.send(1, "GET /watch?key=a", "")
+	sent += len(r.wantEvents(1, 1))
+	s.putLarge(t, 1)
+	if got := sent + len(r.wantEvents(1, mux.Window-sent)); got != mux.Window {
+		t.Fatalf("got %d bytes, want %d", got, mux.Window)
 	}
+	return r
 }
 
-func TestHeldEventsAreBounded(t *testing.T) {
+// wantNothing checks that the node has sent nothing more.
+func (r rawWatches) wantNothing() {
+	r.t.Helper()
+	time.Sleep(time.Second)
+	r.send(9, "DELETE /watch", "")
+	r.want(9, 200, "")
+}
+
+func TestLargeEventWaitsForBothWindows(t *testing.T) {
 	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
-		s.handler.heldEvents.Store(maxHeldBytes)
-		r := s.openRaw(t)
-		r.send(1, "GET /watch?key=a", "")
-		r.want(1, 206, "event: progress")
-		s.putLarge(t, 1)
-		began := time.Now()
-		if r.wantEvents(1, 100<<10); time.Since(began) >= time.Second {
-			t.Errorf("the event was held for %v", time.Since(began))
+		r := s.openHeld(t)
+		r.wantNothing()
+		s.Put(t, "b")
+		r.want(2, 206, "event: put") // a small one does not
+		r.send(0, "PATCH /watch", "200000")
+		if got := r.wantEvents(1, 1); len(got) > 1000 { // what watch 2 has used of the stream's first window
+			t.Errorf("got %d bytes beyond the watch's window", len(got))
 		}
+		r.wantNothing()
+		r.send(1, "PATCH /watch", "200000")
+		for text := []byte(nil); !bytes.HasSuffix(text, []byte("}\n\n")); {
+			text = append(text, r.wantEvents(1, 1)...)
+		}
+	})
+}
+
+func TestStreamWithoutRoomEnds(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		r := s.openHeld(t)
+		go io.Copy(io.Discard, r.results) //nolint:errcheck // it ends with the stream
+		r.send(1, "PATCH /watch", "200000")
+		for range 4 {
+			time.Sleep(progressEvery - time.Second)
+			r.send(0, "PATCH /watch", "1")
+		}
+		s.wantWatches(t, 2)
+		time.Sleep(2 * progressEvery)
+		s.wantWatches(t, 0)
 	})
 }
 

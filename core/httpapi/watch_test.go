@@ -394,7 +394,7 @@ func TestSlowWatch(t *testing.T) {
 		}
 		buffered := 0 // a pipe has no buffer
 		if s.shared {
-			buffered = 3 // the client holds 256 KiB, and the node completes the last event
+			buffered = 3 // the client holds 256 KiB, so the last is truncated
 		}
 		if rest, _ := io.ReadAll(slow.text); strings.Count(string(rest), "event: put") != buffered || strings.Contains(string(rest), "event: error") {
 			t.Errorf("it was sent %d bytes, want %d events", len(rest), buffered)

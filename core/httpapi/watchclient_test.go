@@ -332,13 +332,15 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 		s.putLarge(t, 1)
 		w.wantSeen(2*time.Second, 1, 10)
 		var large atomic.Int32
-		w.all.Go(func() {
-			for _, err := range w.client.Watch(w.ctx, client.Key("large"), client.AfterRevision(1)) {
-				if err == nil {
-					large.Add(1)
+		for range 20 {
+			w.all.Go(func() {
+				for _, err := range w.client.Watch(w.ctx, client.Key("large"), client.AfterRevision(1)) {
+					if err == nil {
+						large.Add(1)
+					}
 				}
-			}
-		})
+			})
+		}
 		time.Sleep(time.Second)
 		w.front.Store(new(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a watch has reconnected") })))
 		s.Apply(t, command.Write(command.Put([]byte("a"), nil), command.Put([]byte("large"), bytes.Repeat([]byte("v"), 1<<20))))
@@ -347,8 +349,8 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 		if w.wantSeen(300*time.Millisecond, 3, 10); large.Load() != 0 {
 			t.Error("the large event has arrived before the small ones")
 		}
-		if time.Sleep(time.Second); large.Load() != 1 {
-			t.Error("the large event has not arrived at the rate of the link")
+		if time.Sleep(22 * time.Second); large.Load() != 20 {
+			t.Errorf("%d watches have got the large event at the rate of the link, want 20", large.Load())
 		}
 		w.wantConns(fewConns)
 	})

@@ -70,6 +70,7 @@ type Conn struct {
 	sent     int // bytes of unsent that were already read
 	waiting  map[uint64]*waiter
 	feeds    map[uint64]*Feed // nil unless it carries watches
+	window   window           // of those
 	spare    sync.Pool        // of waiters
 	last     uint64           // number of the latest operation
 	received uint64           // count of results
@@ -324,6 +325,9 @@ func (c *Conn) receive(from io.ReadCloser) {
 		}
 		c.mu.Lock()
 		c.received++
+		if c.feeds != nil && r.Status == http.StatusPartialContent { // also of a watch that was closed
+			c.receivedEvents(len(r.Body))
+		}
 		if f := c.feeds[r.Number]; f != nil {
 			f.add(r)
 		}

@@ -4,6 +4,6 @@
 //
 // [Operation] and [Result] are the frames, used by both sides; [Conn] is the client side.
 //
-// POST /watch carries many watches in the same frames. A watch has many results, and a [Window] of its own.
+// POST /watch carries many watches in the same frames. A watch has many results. It has a [Window], and so has the stream.
 // [Watches] is the client side, and a [Feed] one of its watches.
 package mux

@@ -4,18 +4,11 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
 )
 
 const (
-	// Window is how many bytes a node may send of a new watch. The client grants room for more.
-	Window = 32 << 10
-	// A feed widens its window, up to maxWindow, by what its reader takes in two round trips and windowSlack.
-	// So the window doubles until the link is full, and the link never queues much of one watch.
-	maxWindow   = 4 << 20
-	windowSlack = 100 * time.Millisecond
 	// maxUnread is how much a feed holds for a slow reader.
 	maxUnread = 256 << 10
 
@@ -80,7 +73,7 @@ func (w *Watches) Close() {
 // must close the feed, which also ends with ctx.
 func (w *Watches) Start(ctx context.Context, o *Operation) *Feed {
 	c := w.c
-	f := &Feed{c: c, room: Window}
+	f := &Feed{c: c}
 	f.changed.L = &c.mu
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -112,11 +105,8 @@ type Feed struct {
 	// Guarded by c.mu.
 	changed sync.Cond
 	pieces  [][]byte
-	unread  int       // bytes of pieces
-	room    int       // bytes that the node may still send
-	extra   int       // widens the window; see maxWindow
-	taken   int       // bytes that the reader has taken
-	since   time.Time // since then
+	unread  int    // bytes of pieces
+	window  window // follows the rate of the reader
 	err     error
 }
 
@@ -125,7 +115,8 @@ func (f *Feed) add(r Result) {
 	switch r.Status {
 	case http.StatusPartialContent:
 		f.pieces = append(f.pieces, r.Body)
-		f.unread, f.room = f.unread+len(r.Body), f.room-len(r.Body)
+		f.unread += len(r.Body)
+		f.window.used += len(r.Body)
 		f.grant()
 		f.changed.Signal()
 	case http.StatusOK:
@@ -169,27 +160,16 @@ func (f *Feed) Next() ([]byte, error) {
 	}
 	piece := f.pieces[0]
 	f.pieces[0], f.pieces = nil, f.pieces[1:]
-	f.count(len(piece))
+	f.window.measure(len(piece), f.c.firstPing)
 	f.unread -= len(piece)
 	f.grant()
 	return piece, nil
 }
 
-// count measures the reader's rate. Pieces arrive in bursts, so a measurement must span the gap between two.
-func (f *Feed) count(bytes int) {
-	f.taken += bytes
-	if took, period := time.Since(f.since), 2*f.c.firstPing+windowSlack; took >= period/4 {
-		f.extra = int(min(float64(f.taken)*float64(period)/float64(took), maxWindow))
-		f.taken, f.since = 0, time.Now()
-	}
-}
-
-// grant refills the window, unless that would add little. The caller must hold c.mu.
+// grant refills the window, as far as the feed can hold more. The caller must hold c.mu.
 func (f *Feed) grant() {
-	window := Window + f.extra
-	if more := min(window, max(window, maxUnread)-f.unread) - f.room; more >= window/4 && f.err == nil {
-		f.room += more
-		f.c.post(&Operation{Number: f.number, Method: http.MethodPatch, Target: watchPath, Body: strconv.AppendInt(nil, int64(more), 10)})
+	if size := f.window.size(); f.err == nil {
+		f.c.refill(f.number, &f.window, min(size, max(size, maxUnread)-f.unread))
 	}
 }
 

@@ -12,20 +12,23 @@ import (
 func fedFeed(roundTrip time.Duration) (*Feed, func(bytes int)) {
 	c := &Conn{firstPing: roundTrip}
 	c.wake = sync.NewCond(&c.mu)
-	f := &Feed{c: c, room: Window}
+	f := &Feed{c: c}
 	f.changed.L = &c.mu
 	return f, func(bytes int) { f.add(Result{Status: http.StatusPartialContent, Body: make([]byte, bytes)}) }
 }
+
+// room returns how much the node may send to f.
+func room(f *Feed) int { return Window - f.window.used }
 
 func TestWindowOpensOnDistantLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 200 * time.Millisecond
 		f, deliver := fedFeed(roundTrip)
 		for trip := range 10 {
-			if least := min(Window/2<<trip, maxWindow); f.room < least || f.room > Window+maxWindow {
-				t.Fatalf("after %d round trips, there is room for %d bytes; want %d to %d", trip, f.room, least, Window+maxWindow)
+			if least := min(Window/2<<trip, maxWindow); room(f) < least || room(f) > Window+maxWindow {
+				t.Fatalf("after %d round trips, there is room for %d bytes; want %d to %d", trip, room(f), least, Window+maxWindow)
 			}
-			deliver(f.room)
+			deliver(room(f))
 			_, _ = f.Next()
 			time.Sleep(roundTrip)
 		}
@@ -37,13 +40,13 @@ func TestWindowStaysSmallOnThinLink(t *testing.T) {
 		const perSecond = 150_000
 		f, deliver := fedFeed(time.Millisecond)
 		for range 100 {
-			time.Sleep(time.Duration(f.room) * time.Second / perSecond)
-			for _, piece := range []int{f.room / 4, f.room - f.room/4} { // in a burst
+			time.Sleep(time.Duration(room(f)) * time.Second / perSecond)
+			for _, piece := range []int{room(f) / 4, room(f) - room(f)/4} { // in a burst
 				deliver(piece)
 				_, _ = f.Next()
 			}
-			if f.room <= 0 || f.room > perSecond/3 {
-				t.Fatalf("there is room for %d bytes, want some, and less than a third of a second's", f.room)
+			if room(f) <= 0 || room(f) > perSecond/3 {
+				t.Fatalf("there is room for %d bytes, want some, and less than a third of a second's", room(f))
 			}
 		}
 	})
@@ -51,8 +54,8 @@ func TestWindowStaysSmallOnThinLink(t *testing.T) {
 
 func TestFeedBuffersForBlockedReader(t *testing.T) {
 	f, deliver := fedFeed(time.Millisecond)
-	for f.room > 0 && f.unread <= maxUnread {
-		deliver(min(f.room, 1000))
+	for room(f) > 0 && f.unread <= maxUnread {
+		deliver(min(room(f), 1000))
 	}
 	if f.unread < maxUnread-Window || f.unread > maxUnread {
 		t.Errorf("it holds %d bytes, want about %d", f.unread, maxUnread)

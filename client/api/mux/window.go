@@ -1,0 +1,54 @@
+package mux
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+)
+
+const (
+	// Window is how many bytes of events a node may send at first, on a stream of watches and for each of them.
+	// The client grants room for more.
+	Window = 32 << 10
+
+	// A window widens, up to maxWindow, by the bytes of two round trips and windowSlack. So it doubles until
+	// the link is full, and the link never has a long queue.
+	maxWindow   = 4 << 20
+	windowSlack = 100 * time.Millisecond
+)
+
+// A window is the client's side of the flow control of a stream of watches, or of one watch.
+type window struct {
+	used  int       // how far the node's room is below Window
+	extra int       // see maxWindow
+	bytes int       // measured
+	since time.Time // since then
+}
+
+func (w *window) size() int { return Window + w.extra }
+
+// measure adds bytes to the rate that the window follows. They come in bursts, so a measurement
+// must span the gap between two.
+func (w *window) measure(bytes int, roundTrip time.Duration) {
+	w.bytes += bytes
+	if took, period := time.Since(w.since), 2*roundTrip+windowSlack; took >= period/4 {
+		w.extra = int(min(float64(w.bytes)*float64(period)/float64(took), maxWindow))
+		w.bytes, w.since = 0, time.Now()
+	}
+}
+
+// refill raises the node's room in a window, unless that would add little. The number is that of a watch, or 0 for the
+// stream. The caller must hold mu.
+func (c *Conn) refill(number uint64, w *window, room int) {
+	if more := room - (Window - w.used); more >= w.size()/4 {
+		w.used -= more
+		c.post(&Operation{Number: number, Method: http.MethodPatch, Target: watchPath, Body: strconv.AppendInt(nil, int64(more), 10)})
+	}
+}
+
+// receivedEvents refills the stream's window. The caller must hold mu.
+func (c *Conn) receivedEvents(bytes int) {
+	c.window.used += bytes
+	c.window.measure(bytes, c.firstPing)
+	c.refill(0, &c.window, c.window.size())
+}
