@@ -137,8 +137,9 @@ func (c *Chunks) fill(chunk *Chunk, w *Watch, after fsm.Position, upTo uint64) {
 	}
 }
 
-// keep caches a chunk, and evicts the oldest ones if the cache is full. An empty chunk is not
-// cached, because the next reader may find new events.
+// keep caches a chunk, and evicts the oldest ones if the cache is full. The newest stays however large it is,
+// or each watch of a group would get its own copy. An empty chunk is not cached, because the next reader may
+// find new events.
 func (c *Chunks) keep(key chunkKey, chunk *Chunk) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -148,7 +149,7 @@ func (c *Chunks) keep(key chunkKey, chunk *Chunk) {
 	}
 	c.order = append(c.order, key)
 	c.bytes += len(chunk.Text)
-	for c.bytes > chunkCacheBytes {
+	for c.bytes > chunkCacheBytes && len(c.order) > 1 {
 		c.drop()
 	}
 }

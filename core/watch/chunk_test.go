@@ -55,6 +55,21 @@ func TestChunksAreShared(t *testing.T) {
 	}
 }
 
+func TestChunkLargerThanCacheIsShared(t *testing.T) {
+	n := feedtest.New()
+	h := NewHub(n, Limits{Watches: 10})
+	large := h.NewChunks(func(b []byte, _ fsm.Event) ([]byte, error) { return append(b, make([]byte, chunkCacheBytes+1)...), nil })
+	first, second := join(t, h, fsm.Prefix("a")), join(t, h, fsm.Prefix("a"))
+	defer first.Leave()
+	defer second.Leave()
+	for revision := range uint64(2) {
+		n.Put(t, "a")
+		if after := (fsm.Position{Revision: revision}); large.Read(first, after) != large.Read(second, after) || len(large.cache) != 1 {
+			t.Errorf("the watches have read different chunks, or %d are kept; want one", len(large.cache))
+		}
+	}
+}
+
 // Kubernetes has one watch for each range.
 func TestChunksOfOneWatchAreNotKept(t *testing.T) {
 	n := feedtest.New()
