@@ -356,6 +356,24 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 	})
 }
 
+// The bytes that are in flight when a watch ends return to the stream's window.
+func TestEndedWatchesLeaveRoom(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.thin.Store(true)
+		w.start(10, nil)
+		s.Apply(t, command.Write(command.Put([]byte("a"), nil), command.Put([]byte("large"), bytes.Repeat([]byte("v"), 1<<20))))
+		for range 10 {
+			ctx, cancel := context.WithTimeout(w.ctx, 100*time.Millisecond)
+			for range w.client.Watch(ctx, client.Key("large"), client.AfterRevision(0)) {
+				break
+			}
+			cancel()
+		}
+		s.putLarge(t, 1)
+		w.wantSeen(3*time.Second, 2, 10)
+	})
+}
+
 // The end of its context releases a watch at once, even while its loop is blocked.
 func TestCanceledClientWatchIsReleased(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
