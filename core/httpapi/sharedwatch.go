@@ -442,7 +442,7 @@ func (s *sharedWatches) close() {
 // write implements [sink]. It holds what exceeds a window, because on a thin link that would delay the
 // events of the other watches. If sending fails, the whole stream ends.
 func (w *sharedWatch) write(text []byte) error {
-	if len(w.held) == 0 && int64(len(text)) <= max(smallBytes, min(w.room, w.on.room)) {
+	if len(w.held) == 0 && int64(len(text)) <= w.nextBytes() {
 		w.sendPiece(text)
 	} else {
 		w.held = append(w.held, text)
@@ -450,9 +450,13 @@ func (w *sharedWatch) write(text []byte) error {
 	return nil
 }
 
-// release sends as much of the first held piece as both windows allow.
+// nextBytes is the most that the next result may have. The client grants room only after a whole one, so on a
+// thin link it must not fill a window.
+func (w *sharedWatch) nextBytes() int64 { return max(smallBytes, min(w.room, w.on.room)/4) }
+
+// release sends the next part of the held text.
 func (w *sharedWatch) release() {
-	size := min(w.room, w.on.room, int64(len(w.held[0])))
+	size := min(w.nextBytes(), w.room, w.on.room, int64(len(w.held[0])))
 	w.sendPiece(w.held[0][:size])
 	if w.held[0] = w.held[0][size:]; len(w.held[0]) == 0 {
 		w.held[0], w.held = nil, w.held[1:]

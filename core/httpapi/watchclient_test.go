@@ -32,7 +32,7 @@ type watchers struct {
 
 	front  atomic.Pointer[http.HandlerFunc] // serves requests in place of the handler, unless it is nil
 	frozen atomic.Bool                      // the open connections carry nothing more to the client
-	thin   atomic.Bool                      // each carries a megabyte per second to the client
+	rate   atomic.Int64                     // bytes per second that each carries to the client; 0 for no limit
 	seen   []*atomic.Uint64                 // the last revision of each watch
 	errs   chan error
 
@@ -48,8 +48,8 @@ type trackedConn struct {
 
 func (c *trackedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if c.w.thin.Load() {
-		time.Sleep(time.Duration(n) * time.Microsecond)
+	if rate := c.w.rate.Load(); rate > 0 {
+		time.Sleep(time.Duration(n) * time.Second / time.Duration(rate))
 	}
 	if c.w.frozen.Load() {
 		<-c.closed
@@ -327,7 +327,7 @@ func TestBlockedClientWatch(t *testing.T) {
 
 func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-		w.thin.Store(true)
+		w.rate.Store(1e6)
 		w.start(10, nil)
 		s.putLarge(t, 1)
 		w.wantSeen(2*time.Second, 1, 10)
@@ -356,16 +356,39 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 	})
 }
 
+// A whole window takes longer to cross this link than the node waits for room.
+func TestLargeEventCrossesVeryThinLink(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		for range fewConns - 1 { // so that the next one is on the stream
+			w.all.Go(func() {
+				for _, err := range w.client.Watch(w.ctx, client.Key("idle"), client.AfterRevision(0)) {
+					if !errors.Is(err, context.Canceled) {
+						t.Errorf("an idle watch got an event, or %v", err)
+					}
+				}
+			})
+		}
+		synctest.Wait()
+		w.start(1, nil)
+		w.rate.Store(2000)
+		s.putLarge(t, 1)
+		w.wantSeen(time.Minute, 1, 1)
+		w.rate.Store(0)
+	})
+}
+
 // The bytes that are in flight when a watch ends return to the stream's window.
 func TestEndedWatchesLeaveRoom(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-		w.thin.Store(true)
+		w.rate.Store(1e6)
 		w.start(10, nil)
 		s.Apply(t, command.Write(command.Put([]byte("a"), nil), command.Put([]byte("large"), bytes.Repeat([]byte("v"), 1<<20))))
 		for range 10 {
 			ctx, cancel := context.WithTimeout(w.ctx, 100*time.Millisecond)
-			for range w.client.Watch(ctx, client.Key("large"), client.AfterRevision(0)) {
-				break
+			for _, err := range w.client.Watch(ctx, client.Key("large"), client.AfterRevision(0)) {
+				if !errors.Is(err, context.DeadlineExceeded) {
+					t.Fatalf("got %v, want the watch to end in the middle of its event", err)
+				}
 			}
 			cancel()
 		}

@@ -133,7 +133,11 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	c.common = resp.Header
 	c.idle = time.AfterFunc(idleTimeout, c.closeIfIdle)
 	c.expiry = time.AfterFunc(idleTimeout, c.expire)
-	go c.receive(resp.Body)
+	buffer := 64 << 10
+	if path == watchPath { // net/http fills the buffer as long as data keeps coming, which delays grants on a thin link
+		buffer = 4 << 10
+	}
+	go c.receive(resp.Body, buffer)
 	if c.firstPing, err = c.Ping(ctx); err != nil {
 		c.cancel()
 		c.mu.Lock()
@@ -309,10 +313,10 @@ func (c *Conn) closeIfIdle() {
 }
 
 // receive dispatches results until the stream ends.
-func (c *Conn) receive(from io.ReadCloser) {
+func (c *Conn) receive(from io.ReadCloser, buffer int) {
 	defer c.cancel()
 	defer from.Close() //nolint:errcheck // it was only read
-	in := bufio.NewReaderSize(from, 64<<10)
+	in := bufio.NewReaderSize(from, buffer)
 	for {
 		r, err := ReadResult(in, maxResult)
 		if err != nil {
