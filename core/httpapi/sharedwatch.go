@@ -451,8 +451,8 @@ func (w *sharedWatch) write(text []byte) error {
 }
 
 // nextBytes is the most that the next result may have. The client grants room only after a whole one, so on a
-// thin link it must not fill a window.
-func (w *sharedWatch) nextBytes() int64 { return max(smallBytes, min(w.room, w.on.room)/4) }
+// thin link it must not fill the stream's window.
+func (w *sharedWatch) nextBytes() int64 { return max(smallBytes, min(w.room, w.on.room/4)) }
 
 // release sends the next part of the held text.
 func (w *sharedWatch) release() {
