@@ -66,26 +66,16 @@ var displayNames = map[string]string{
 	"flipped bits":  "bits flipped in a log store",
 }
 
-const realRow, virtualRow = "clusters of real processes", "clusters in virtual time"
-
 // table returns a Markdown table with one row per kind of test.
 func table(all []Tally) string {
 	var lived, virtual Totals
 	var times string
 	tried := make(map[string]Attempts)
-	commits := make(map[string][]string) // by row
 	first, last := all[0].Published, all[0].Published
 	for _, t := range all {
 		lived.add(t.Real)
 		virtual.add(t.Virtual)
-		if t.Real.Clusters > 0 {
-			commits[realRow] = append(commits[realRow], t.Commits...)
-		}
-		if t.Virtual.Clusters > 0 {
-			commits[virtualRow] = append(commits[virtualRow], t.Commits...)
-		}
 		for what, more := range t.Tried {
-			commits[what] = append(commits[what], t.TriedAt...)
 			tried[what] = Attempts{tried[what].N + more.N, tried[what].Broken + more.Broken}
 		}
 		if t.Times != "" {
@@ -103,15 +93,15 @@ func table(all []Tally) string {
 	if from := first.Format(time.DateOnly); from != period {
 		period = "from " + from + " to " + period
 	}
-	fmt.Fprintf(&b, "| %s | how often | promises broken | commit |\n|---|---|---|---|\n", period)
+	fmt.Fprintf(&b, "| %s | how often | promises broken |\n|---|---|---|\n", period)
 	row := func(what, howOften string, broken int) {
-		fmt.Fprintf(&b, "| %s | %s | %d | %s |\n", what, howOften, broken, cmp.Or(strings.Join(distinct(commits[what]), ", "), "unknown"))
+		fmt.Fprintf(&b, "| %s | %s | %d |\n", what, howOften, broken)
 	}
 	if lived.Clusters > 0 {
-		row(realRow, lived.text(), lived.Broken)
+		row("clusters of real processes", lived.text(), lived.Broken)
 	}
 	if virtual.Clusters > 0 {
-		row(virtualRow, virtual.text(), virtual.Broken)
+		row("clusters in virtual time", virtual.text(), virtual.Broken)
 	}
 	for _, what := range slices.Sorted(maps.Keys(tried)) {
 		row(what, thousands(tried[what].N), tried[what].Broken)

@@ -150,15 +150,21 @@ func TestPublish(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "before\n<!-- written by soak -publish -->\n| from 2000-01-01 to 2020-01-02 | how often | promises broken | commit |\n|---|---|---|---|\n" +
-		"| clusters of real processes | 300, for 1.2 hours, with 3,600 faults and 0 calls answered | 1 | 0123456789ab |\n" +
-		"| clusters in virtual time | 3, for 7.0 hours, with 9 faults and 18 calls answered | 1 | 0123456789ab, fed |\n" +
-		"| a file missing | 3 | 0 | unknown |\n| power cuts of a log store | 42 | 1 | abc, def |\n" +
+	want := "before\n<!-- written by soak -publish -->\n| from 2000-01-01 to 2020-01-02 | how often | promises broken |\n|---|---|---|\n" +
+		"| clusters of real processes | 300, for 1.2 hours, with 3,600 faults and 0 calls answered | 1 |\n" +
+		"| clusters in virtual time | 3, for 7.0 hours, with 9 faults and 18 calls answered | 1 |\n" +
+		"| a file missing | 3 | 0 |\n| power cuts of a log store | 42 | 1 |\n" +
 		"\nThe clusters of the last run have [a line each](reliability-runs.html). " +
 		"The longest pause in writes during a run was 0.0 s (median), 0.0 s (90th percentile) and 0.0 s at worst. " +
 		"After the last fault, clusters recovered in 0.1 s (median), 0.3 s (90th percentile) and 0.3 s at worst.\n" +
 		"<!-- end -->\nafter\n"
 	if string(text) != want {
 		t.Errorf("got %s\nwant %s", text, want)
+	}
+	tally, err := os.ReadFile(filepath.Join(dir, tallyFile))
+	for _, want := range []string{`"commits":["0123456789ab"]`, `"tried_at":["abc","def"]`} {
+		if !strings.Contains(string(tally), want) {
+			t.Errorf("got the totals %s, %v; want them to contain %s", tally, err, want)
+		}
 	}
 }
