@@ -71,6 +71,7 @@ type Conn struct {
 	waiting  map[uint64]*waiter
 	feeds    map[uint64]*Feed // nil unless it carries watches
 	window   window           // of those
+	midEvent bool             // their last piece has ended within an event
 	spare    sync.Pool        // of waiters
 	last     uint64           // number of the latest operation
 	received uint64           // count of results
@@ -97,11 +98,11 @@ type waiter struct {
 // returns once a first result has arrived, because a proxy that buffers requests or responses
 // cannot carry a stream. The context applies only to opening.
 func Open(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Conn, error) {
-	return connect(ctx, t, url, "/stream", header, Operation{Method: http.MethodGet, Target: "/healthz"})
+	return connect(ctx, t, url, "/stream", header, Operation{Method: http.MethodGet, Target: "/healthz"}, 64<<10)
 }
 
-// connect opens a stream at a path, and waits for the result of a first ping.
-func connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, ping Operation) (*Conn, error) {
+// connect opens a stream at a path, and waits for the result of a first ping. It reads through a buffer of that many bytes.
+func connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, ping Operation, buffer int) (*Conn, error) {
 	c := &Conn{ping: ping, waiting: make(map[uint64]*waiter)}
 	c.wake = sync.NewCond(&c.mu)
 	c.spare.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
@@ -133,10 +134,6 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	c.common = resp.Header
 	c.idle = time.AfterFunc(idleTimeout, c.closeIfIdle)
 	c.expiry = time.AfterFunc(idleTimeout, c.expire)
-	buffer := 64 << 10
-	if path == watchPath { // net/http fills the buffer as long as data keeps coming, which delays grants on a thin link
-		buffer = 4 << 10
-	}
 	go c.receive(resp.Body, buffer)
 	if c.firstPing, err = c.Ping(ctx); err != nil {
 		c.cancel()
@@ -330,7 +327,7 @@ func (c *Conn) receive(from io.ReadCloser, buffer int) {
 		c.mu.Lock()
 		c.received++
 		if c.feeds != nil && r.Status == http.StatusPartialContent { // also of a watch that was closed
-			c.receivedEvents(len(r.Body))
+			c.receivedEvents(r.Body)
 		}
 		if f := c.feeds[r.Number]; f != nil {
 			f.add(r)

@@ -12,6 +12,9 @@ const (
 	// maxUnread is how much a feed holds for a slow reader.
 	maxUnread = 256 << 10
 
+	// watchBuffer is small, because net/http fills a buffer as long as data keeps coming. That delays grants on a thin link.
+	watchBuffer = 4 << 10
+
 	// A stream of watches is pinged every pingEvery, which also keeps proxies from closing it. It is
 	// broken if nothing arrives within pingTimeout of a ping.
 	pingEvery   = 15 * time.Second
@@ -28,7 +31,7 @@ type Watches struct {
 
 // OpenWatches is like [Open] for a stream of watches, which stays open until it is closed or breaks.
 func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Watches, error) {
-	c, err := connect(ctx, t, url, watchPath, header, Operation{Method: http.MethodDelete, Target: watchPath}) // it ends no watch
+	c, err := connect(ctx, t, url, watchPath, header, Operation{Method: http.MethodDelete, Target: watchPath}, watchBuffer) // it ends no watch
 	if err != nil {
 		return nil, err
 	}
@@ -155,12 +158,13 @@ func (f *Feed) wait() error {
 func (f *Feed) Next() ([]byte, error) {
 	f.c.mu.Lock()
 	defer f.c.mu.Unlock()
+	heldUp := len(f.pieces) > 0
 	if err := f.wait(); err != nil {
 		return nil, err
 	}
 	piece := f.pieces[0]
 	f.pieces[0], f.pieces = nil, f.pieces[1:]
-	f.window.measure(len(piece), f.c.firstPing)
+	f.window.measure(len(piece), heldUp, f.c.firstPing)
 	f.unread -= len(piece)
 	f.grant()
 	return piece, nil

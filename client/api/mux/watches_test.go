@@ -52,6 +52,45 @@ func TestWindowStaysSmallOnThinLink(t *testing.T) {
 	})
 }
 
+// A pause between events narrows no window. A slow link narrows that of the stream, and a slow reader that of its watch.
+func TestWindowNarrowsOnlyWhenHeldUp(t *testing.T) {
+	for _, tc := range []struct {
+		name             string
+		piece            string
+		readerWaits      bool
+		stream, ownWatch bool // narrows
+	}{
+		{"pause", "data: x\n\n", true, false, false},
+		{"slow link", "data: x", true, true, false},
+		{"slow reader", "data: x\n\n", false, false, true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, _ := fedFeed(100 * time.Millisecond)
+				c := f.c
+				c.window.extra, f.window.extra = maxWindow, maxWindow
+				for range 2 {
+					var reader sync.WaitGroup
+					if tc.readerWaits {
+						reader.Go(func() { _, _ = f.Next() })
+					}
+					time.Sleep(time.Second)
+					c.mu.Lock()
+					c.receivedEvents([]byte(tc.piece))
+					f.add(Result{Status: http.StatusPartialContent, Body: []byte(tc.piece)})
+					c.mu.Unlock()
+					if reader.Wait(); !tc.readerWaits {
+						_, _ = f.Next()
+					}
+				}
+				if stream, own := c.window.extra < maxWindow, f.window.extra < maxWindow; stream != tc.stream || own != tc.ownWatch {
+					t.Errorf("the windows of the stream and the watch have narrowed: %v and %v, want %v and %v", stream, own, tc.stream, tc.ownWatch)
+				}
+			})
+		})
+	}
+}
+
 func TestFeedBuffersForBlockedReader(t *testing.T) {
 	f, deliver := fedFeed(time.Millisecond)
 	for room(f) > 0 && f.unread <= maxUnread {

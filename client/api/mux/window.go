@@ -1,6 +1,7 @@
 package mux
 
 import (
+	"bytes"
 	"net/http"
 	"strconv"
 	"time"
@@ -27,12 +28,15 @@ type window struct {
 
 func (w *window) size() int { return Window + w.extra }
 
-// measure adds bytes to the rate that the window follows. They come in bursts, so a measurement
-// must span the gap between two.
-func (w *window) measure(bytes int, roundTrip time.Duration) {
-	w.bytes += bytes
+// measure adds n bytes to the rate that the window follows. They come in bursts, so a measurement must span the
+// gap between two. The window narrows only if they were held up, because a pause between events says nothing
+// about the link or the reader.
+func (w *window) measure(n int, heldUp bool, roundTrip time.Duration) {
+	w.bytes += n
 	if took, period := time.Since(w.since), 2*roundTrip+windowSlack; took >= period/4 {
-		w.extra = int(min(float64(w.bytes)*float64(period)/float64(took), maxWindow))
+		if extra := int(min(float64(w.bytes)*float64(period)/float64(took), maxWindow)); heldUp || extra > w.extra {
+			w.extra = extra
+		}
 		w.bytes, w.since = 0, time.Now()
 	}
 }
@@ -47,8 +51,9 @@ func (c *Conn) refill(number uint64, w *window, room int) {
 }
 
 // receivedEvents refills the stream's window. The caller must hold mu.
-func (c *Conn) receivedEvents(bytes int) {
-	c.window.used += bytes
-	c.window.measure(bytes, c.firstPing)
+func (c *Conn) receivedEvents(piece []byte) {
+	c.window.used += len(piece)
+	c.window.measure(len(piece), c.midEvent, c.firstPing)
+	c.midEvent = !bytes.HasSuffix(piece, []byte("\n\n"))
 	c.refill(0, &c.window, c.window.size())
 }
