@@ -249,11 +249,10 @@ type message struct {
 
 // messages reads an event stream as the HTML standard defines it
 // (https://html.spec.whatwg.org/multipage/server-sent-events.html), except for retry and
-// multi-line data, which keyval does not use. It copies only the messages that span pieces.
+// multi-line data, which keyval does not use. It copies only the lines that span pieces.
 type messages struct {
 	from   eventSource
 	unread []byte // of the current piece
-	joined []byte // the last line that spanned pieces
 	last   message
 }
 
@@ -262,9 +261,6 @@ type messages struct {
 func (ms *messages) next() (*message, error) {
 	m, named := &ms.last, false
 	m.id, m.data = nil, nil
-	if m.event == api.EventProgress { // an idle watch needs no buffer
-		ms.joined = nil
-	}
 	for {
 		line, err := ms.line()
 		if err != nil {
@@ -294,23 +290,22 @@ func (ms *messages) line() ([]byte, error) {
 	if ms.unread = rest; whole {
 		return bytes.TrimSuffix(line, []byte("\r")), nil
 	}
-	// The fields so far refer to the current piece or to joined, and both will be overwritten.
-	ms.last.id, ms.last.data = bytes.Clone(ms.last.id), bytes.Clone(ms.last.data)
-	ms.joined = append(ms.joined[:0], line...)
-	for !whole {
+	var parts [][]byte
+	if len(line) > 0 { // an empty one would keep the last piece in memory
+		parts = append(parts, line)
+	}
+	for size := 0; !whole; size += len(line) {
 		piece, err := ms.from.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			return nil, io.ErrUnexpectedEOF
 		case err != nil:
 			return nil, err
-		case len(ms.joined) > maxResponse:
+		case size > maxResponse:
 			return nil, bufio.ErrTooLong
 		}
-		if line, ms.unread, whole = bytes.Cut(piece, []byte("\n")); !whole || len(ms.joined) > 0 {
-			ms.joined = append(ms.joined, line...)
-			line = ms.joined
-		}
+		line, ms.unread, whole = bytes.Cut(piece, []byte("\n"))
+		parts = append(parts, line)
 	}
-	return bytes.TrimSuffix(line, []byte("\r")), nil
+	return bytes.TrimSuffix(bytes.Join(parts, nil), []byte("\r")), nil
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ const (
 
 // eventSource is the event stream of one watch at one node.
 type eventSource interface {
-	// Next returns the next piece of its text, which is valid until the next call.
+	// Next returns the next piece of its text, which the caller may keep.
 	Next() ([]byte, error)
 	Close()
 }
@@ -265,7 +266,7 @@ func (w *loneWatch) Next() ([]byte, error) {
 	defer w.silence.Stop()
 	n, err := io.ReadAtLeast(w.body, w.buffer[:cap(w.buffer)], 1)
 	w.buffer = w.buffer[:n]
-	return w.buffer, err
+	return bytes.Clone(w.buffer), err
 }
 
 func (w *loneWatch) Close() { w.close() }
