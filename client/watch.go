@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
@@ -249,12 +250,16 @@ type message struct {
 
 // messages reads an event stream as the HTML standard defines it
 // (https://html.spec.whatwg.org/multipage/server-sent-events.html), except for retry and
-// multi-line data, which keyval does not use. It copies only the lines that span pieces.
+// multi-line data, which keyval does not use. It copies only the messages that span pieces.
 type messages struct {
 	from   eventSource
-	unread []byte // of the current piece
+	unread []byte  // of the current piece
+	joined *[]byte // the last line that spanned pieces, or nil
 	last   message
 }
+
+// lineBuffers is shared by all watches, so that an idle one holds no buffer.
+var lineBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // next returns the next complete message. A truncated message is dropped. The result is valid until
 // the next call.
@@ -290,22 +295,33 @@ func (ms *messages) line() ([]byte, error) {
 	if ms.unread = rest; whole {
 		return bytes.TrimSuffix(line, []byte("\r")), nil
 	}
-	var parts [][]byte
-	if len(line) > 0 { // an empty one would keep the last piece in memory
-		parts = append(parts, line)
+	// The fields so far refer to the current piece or to joined, and both will be overwritten.
+	ms.last.id, ms.last.data = bytes.Clone(ms.last.id), bytes.Clone(ms.last.data)
+	if ms.joined != nil {
+		*ms.joined = (*ms.joined)[:0]
+		lineBuffers.Put(ms.joined)
+		ms.joined = nil
 	}
-	for size := 0; !whole; size += len(line) {
+	for !whole {
+		if len(line) > 0 {
+			if ms.joined == nil {
+				ms.joined = lineBuffers.Get().(*[]byte)
+			}
+			if *ms.joined = append(*ms.joined, line...); len(*ms.joined) > maxResponse {
+				return nil, bufio.ErrTooLong
+			}
+		}
 		piece, err := ms.from.Next()
-		switch {
-		case errors.Is(err, io.EOF):
+		if errors.Is(err, io.EOF) {
 			return nil, io.ErrUnexpectedEOF
-		case err != nil:
+		} else if err != nil {
 			return nil, err
-		case size > maxResponse:
-			return nil, bufio.ErrTooLong
 		}
 		line, ms.unread, whole = bytes.Cut(piece, []byte("\n"))
-		parts = append(parts, line)
 	}
-	return bytes.TrimSuffix(bytes.Join(parts, nil), []byte("\r")), nil
+	if ms.joined != nil {
+		*ms.joined = append(*ms.joined, line...)
+		line = *ms.joined
+	}
+	return bytes.TrimSuffix(line, []byte("\r")), nil
 }

@@ -8,19 +8,19 @@ import (
 	"testing"
 )
 
-// pieces is an event source with pieces of one size.
+// pieces is an event source that overwrites each piece with the next.
 type pieces struct {
-	text string
-	size int
+	text   string
+	buffer []byte
 }
 
 func (p *pieces) Next() ([]byte, error) {
 	if p.text == "" {
 		return nil, io.EOF
 	}
-	piece := p.text[:min(p.size, len(p.text))]
-	p.text = p.text[len(piece):]
-	return []byte(piece), nil
+	n := copy(p.buffer, p.text)
+	p.text = p.text[n:]
+	return p.buffer[:n], nil
 }
 
 func (*pieces) Close() {}
@@ -30,7 +30,7 @@ func TestMessagesSpanPieces(t *testing.T) {
 		"data: second, which is longer\nevent:put\nid:2\n\nevent: error\ndata: why\n\nid: 3\nevent: put\ndata: truncated\n"
 	want := []string{"1 progress {}", "2.1 put first", "2 put second, which is longer", " error why"}
 	for size := 1; size <= len(text); size++ {
-		ms := messages{from: &pieces{text, size}}
+		ms := messages{from: &pieces{text, make([]byte, size)}}
 		var got []string
 		m, err := ms.next()
 		for ; err == nil; m, err = ms.next() {

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +31,7 @@ const (
 
 // eventSource is the event stream of one watch at one node.
 type eventSource interface {
-	// Next returns the next piece of its text, which the caller may keep.
+	// Next returns the next piece of its text, which is valid until the next call.
 	Next() ([]byte, error)
 	Close()
 }
@@ -266,7 +265,7 @@ func (w *loneWatch) Next() ([]byte, error) {
 	defer w.silence.Stop()
 	n, err := io.ReadAtLeast(w.body, w.buffer[:cap(w.buffer)], 1)
 	w.buffer = w.buffer[:n]
-	return bytes.Clone(w.buffer), err
+	return w.buffer, err
 }
 
 func (w *loneWatch) Close() { w.close() }
