@@ -93,6 +93,7 @@ func (h *Handler) postWatch(w *response, r *http.Request, _ string) error {
 	// The client may hold as many watches as it could with a connection for each.
 	s.group = h.service.Watches().NewGroupFor(watch.Owner{Client: s.from.Client()})
 	s.group.Charge(sharedWatchBytes)
+	s.group.Pace()
 	s.ctx, s.end = context.WithCancelCause(withoutConn(context.WithoutCancel(r.Context())))
 	if r.ProtoMajor == 1 { // if the node ends the stream, net/http would read the rest as a request
 		header.Set("Connection", "close")

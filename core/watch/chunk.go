@@ -13,6 +13,7 @@ const (
 	// what a watch holds in memory while its client reads.
 	ChunkBytes  = 64 << 10
 	chunkEvents = 512
+	shortChunk  = ChunkBytes / 4
 
 	// chunkCacheBytes bounds the chunk cache, in bytes.
 	chunkCacheBytes = 8 << 20
@@ -47,6 +48,7 @@ type Chunks struct {
 type chunkKey struct {
 	keys  fsm.Range
 	after fsm.Position
+	needs uint64 // 0, or the revision that its readers must reach: see [Chunks.Read]
 }
 
 // NewChunks returns the chunks of an API, for all of its watches.
@@ -78,22 +80,30 @@ func (c *Chunks) Read(w *Watch, after fsm.Position) *Chunk {
 	if w.topic.watches.Load() == 1 { // no other watch would read it
 		return c.ReadUpTo(w, after, math.MaxUint64)
 	}
-	key := chunkKey{w.keys, after}
+	chunk, cached := c.shared(w, chunkKey{w.keys, after, 0})
+	// A fast watch leaves a chunk for each change, and a slower one needs them in a batch.
+	if needs := w.next.since; cached && chunk.Next.Revision < needs && len(chunk.Text) < shortChunk {
+		chunk, cached = c.shared(w, chunkKey{w.keys, after, needs})
+	}
+	if cached && chunk.first != 0 && discarded(w.hub.feed, chunk.first) { // perhaps by a purge or a restore
+		return c.ReadUpTo(w, after, math.MaxUint64)
+	}
+	return chunk
+}
+
+// shared returns the chunk of a key, and whether another call has filled it.
+func (c *Chunks) shared(w *Watch, key chunkKey) (chunk *Chunk, cached bool) {
 	c.mu.Lock()
-	chunk, cached := c.cache[key]
-	if !cached {
+	if chunk, cached = c.cache[key]; !cached {
 		chunk = &Chunk{}
 		c.cache[key] = chunk
 	}
 	c.mu.Unlock()
 	chunk.once.Do(func() {
-		c.fill(chunk, w, after, math.MaxUint64)
+		c.fill(chunk, w, key.after, math.MaxUint64)
 		c.keep(key, chunk)
 	})
-	if cached && chunk.first != 0 && discarded(w.hub.feed, chunk.first) { // perhaps by a purge or a restore
-		return c.ReadUpTo(w, after, math.MaxUint64)
-	}
-	return chunk
+	return chunk, cached
 }
 
 // discarded reports whether the history has lost the changes of a revision.

@@ -55,6 +55,31 @@ func TestChunksAreShared(t *testing.T) {
 	}
 }
 
+func TestSlowWatchesShareOneBatch(t *testing.T) {
+	n := feedtest.New()
+	h := NewHub(n, Limits{Watches: 10})
+	lines := h.NewChunks(func(b []byte, e fsm.Event) ([]byte, error) { return fmt.Appendln(b, e.Key), nil })
+	fast, other := join(t, h, fsm.Prefix("a")), join(t, h, fsm.Prefix("a"))
+	defer fast.Leave()
+	defer other.Leave()
+	for revision, key := range []string{"a1", "a2", "a3"} {
+		n.Put(t, key)
+		lines.Read(fast, fsm.Position{Revision: uint64(revision)})
+	}
+	h.NewGroup().CatchUp()
+	first, second := join(t, h, fsm.Prefix("a")), join(t, h, fsm.Prefix("a"))
+	defer first.Leave()
+	defer second.Leave()
+	if c := lines.Read(first, first.At()); string(c.Text) != "a1\na2\na3\n" || lines.Read(second, second.At()) != c {
+		t.Errorf("got %q, want all three changes, in the same chunk for both watches", c.Text)
+	}
+	// A long chunk is worth sharing, however far behind its readers are.
+	long := h.NewChunks(func(b []byte, _ fsm.Event) ([]byte, error) { return append(b, make([]byte, ChunkBytes+1)...), nil })
+	if long.Read(fast, fast.At()) != long.Read(first, first.At()) {
+		t.Error("a full chunk was encoded again")
+	}
+}
+
 func TestChunkLargerThanCacheIsShared(t *testing.T) {
 	n := feedtest.New()
 	h := NewHub(n, Limits{Watches: 10})

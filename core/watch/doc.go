@@ -14,7 +14,8 @@
 //     exist.
 //   - 16 watches deliver at a time. During writes, every 2 ms of deliveries is followed by a pause
 //     at least as long, or up to 16 times as long if there are few watches. Otherwise a change with
-//     10,000 watchers would queue 10,000 deliveries before each step of a write.
+//     10,000 watchers would queue 10,000 deliveries before each step of a write. A group counts as one
+//     watch, unless it asks for pauses with [Group.Pace].
 //   - Accumulated changes are sent as one batch. The first change after a quiet period, and one
 //     that is about to leave the history, are sent at once.
 //   - [Limits] bound the number and the memory of the watches. No [Owner] gets all of either.

@@ -19,6 +19,7 @@ type Group struct {
 
 	// Guarded by the lock of the hub.
 	watches   int
+	paced     bool      // see Pace
 	due       []*Watch  // watches whose wait is over; some may have left
 	woken     int       // how many of them have something to read
 	since     uint64    // revision after which they must read
@@ -42,6 +43,13 @@ func (h *Hub) NewGroupFor(o Owner) *Group {
 // Charge adds to the estimated memory of each watch, for an API that holds more than others. Call it
 // before the first watch joins.
 func (g *Group) Charge(bytes int64) { g.extra += bytes }
+
+// Pace makes deliveries to many watches of the group pause for writes, as if each were a group.
+func (g *Group) Pace() {
+	g.hub.mu.Lock()
+	defer g.hub.mu.Unlock()
+	g.paced = true
+}
 
 // Turn returns a channel that is signaled when watches may have something to read: see [Group.Due].
 func (g *Group) Turn() <-chan struct{} { return g.turn }
@@ -255,7 +263,7 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		ts.open = len(ts.first) + len(ts.due)
 		ts.size, ts.seen = ts.open, h.seen
 	}
-	b := &batch{done: make(chan struct{})}
+	b, writing := &batch{done: make(chan struct{})}, h.seen != ts.seen
 	for b.inFlight < maxConcurrentTurns {
 		g := ts.take()
 		if g == nil {
@@ -268,6 +276,8 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		if b.inFlight++; b.inFlight == 1 || g.since < b.since {
 			b.since = g.since
 		}
+		// Its watches take one turn, so look for writes while they waited for that.
+		writing = writing || g.paced && g.woken > maxConcurrentTurns && h.seen > g.since+1
 		g.batch = b
 		select {
 		case g.turn <- struct{}{}:
@@ -278,7 +288,7 @@ func (h *Hub) nextBatch(ts *turns) *batch {
 		ts.open = 0
 		return nil
 	}
-	if h.seen != ts.seen {
+	if writing {
 		b.share = maxRound * time.Duration(b.inFlight) / time.Duration(max(ts.size, b.inFlight))
 	}
 	return b

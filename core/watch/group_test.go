@@ -253,3 +253,53 @@ func TestDeliveriesDoNotStarveWrites(t *testing.T) {
 		})
 	}
 }
+
+func TestPacedGroupPausesForWrites(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		paced   bool
+		watches int
+		gap     time.Duration // between writes
+		pauses  bool
+	}{
+		{"many watches", true, 2 * maxConcurrentTurns, maxWork / 2, true},
+		{"few watches", true, maxConcurrentTurns, maxWork / 2, false},
+		{"not paced", false, 2 * maxConcurrentTurns, maxWork / 2, false},
+		{"it keeps up", true, 2 * maxConcurrentTurns, 2 * maxWork, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := feedtest.New()
+				r := newGroupReader(t, NewHub(n, Limits{Watches: 100}), chunkEvents, slices.Repeat([]fsm.Range{{}}, tc.watches)...)
+				defer r.leave()
+				if tc.paced {
+					r.Pace()
+				}
+				const writes = 100
+				var writer sync.WaitGroup
+				defer writer.Wait()
+				writer.Go(func() {
+					for range writes {
+						n.Put(t, "k")
+						time.Sleep(tc.gap)
+					}
+				})
+				var longest time.Duration
+				for seen := uint64(0); seen < writes; {
+					began := time.Now()
+					<-r.Turn()
+					longest = max(longest, time.Since(began))
+					due := r.Due()
+					time.Sleep(maxWork)
+					for _, w := range due {
+						r.read(t, w)
+						seen = w.At().Revision
+					}
+				}
+				if pauses := longest >= restFactor*maxWork; pauses != tc.pauses {
+					t.Errorf("the longest wait for a turn was %v; want a pause: %v", longest, tc.pauses)
+				}
+			})
+		})
+	}
+}
