@@ -72,7 +72,11 @@ func (c *Client) streamTo(ctx context.Context, e *endpoint, r *call, inFlight in
 	if !waits && !e.recurs(now) || now < e.noStream.Load() || c.checkCleartext(e) != nil {
 		return nil
 	}
-	if opened := c.opening(e); opened != nil && waits {
+	opened := c.opening(e)
+	if !waits {
+		return nil
+	}
+	if opened != nil {
 		select {
 		case <-opened:
 		case <-cmp.Or(r.inUse, ctx).Done():
