@@ -60,6 +60,7 @@ func startNodes(t testing.TB, count int, with ...func(n *node.Node, o *testOptio
 			return known && leader.HTTPAddr != ""
 		})
 	}
+	await(t, "the founder has caught up", all[0].CaughtUp)
 	return all
 }
 
