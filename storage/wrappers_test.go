@@ -4,11 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/forkbikash/keyval/logstore"
 	"github.com/forkbikash/keyval/storage/faulty"
+	"github.com/forkbikash/keyval/storage/internal/optional"
 	"github.com/forkbikash/keyval/storage/memstore"
 	"github.com/forkbikash/keyval/storage/shadow"
 	"github.com/forkbikash/keyval/storage/wrapped"
@@ -34,6 +36,8 @@ func withoutFaults(open logstore.Opener) logstore.Opener {
 // may be disabled by rules that make the primary fail, or that write more than its queue holds.
 func inAll(t *testing.T, open, candidate logstore.Opener) logstore.Opener {
 	return func(dir string, o logstore.Options) (logstore.Store, error) {
+		// A shadow does not wait long for its candidate, but the kit removes the files after Close.
+		var candidateOpen sync.WaitGroup
 		openCandidate := func() (logstore.Store, error) {
 			// Not t.TempDir: the kit's child processes end without cleaning up, and the kit
 			// removes only its own directories.
@@ -41,7 +45,13 @@ func inAll(t *testing.T, open, candidate logstore.Opener) logstore.Opener {
 			if err != nil {
 				return nil, err
 			}
-			return candidate(beside, logstore.Options{})
+			candidateOpen.Add(1)
+			s, err := candidate(beside, logstore.Options{})
+			if err != nil {
+				candidateOpen.Done()
+				return nil, err
+			}
+			return afterClose(s, candidateOpen.Done), nil
 		}
 		s, m, err := wrapped.Open(open, dir, o, wrapped.Options{
 			StallTimeout: time.Hour,
@@ -57,8 +67,23 @@ func inAll(t *testing.T, open, candidate logstore.Opener) logstore.Opener {
 				t.Errorf("an honest candidate: got %+v", r)
 			}
 		})
-		return s, nil
+		return afterClose(s, candidateOpen.Wait), nil
 	}
+}
+
+// afterClose returns a store like s that calls f when it has been closed.
+func afterClose(s logstore.Store, f func()) logstore.Store {
+	return optional.Forward(closeHook{s, f}, s)
+}
+
+type closeHook struct {
+	logstore.Store
+	after func()
+}
+
+func (h closeHook) Close() error {
+	defer h.after()
+	return h.Store.Close()
 }
 
 // Wrappers preserve all of a store's guarantees. TestRulesOfWrappedStores checks them around durable
