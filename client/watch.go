@@ -14,12 +14,12 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/pinned"
 	"github.com/forkbikash/keyval/client/internal/onecluster"
+	"github.com/forkbikash/keyval/client/internal/pooled"
 )
 
 // WatchOption sets where a watch starts.
@@ -253,13 +253,10 @@ type message struct {
 // multi-line data, which keyval does not use. It copies only the messages that span pieces.
 type messages struct {
 	from   eventSource
-	unread []byte  // of the current piece
-	joined *[]byte // the last line that spanned pieces, or nil
+	unread []byte        // of the current piece
+	joined pooled.Buffer // the last line that spanned pieces
 	last   message
 }
-
-// lineBuffers is shared by all watches, so that an idle one holds no buffer.
-var lineBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // next returns the next complete message. A truncated message is dropped. The result is valid until
 // the next call.
@@ -297,19 +294,10 @@ func (ms *messages) line() ([]byte, error) {
 	}
 	// The fields so far refer to the current piece or to joined, and both will be overwritten.
 	ms.last.id, ms.last.data = bytes.Clone(ms.last.id), bytes.Clone(ms.last.data)
-	if ms.joined != nil {
-		*ms.joined = (*ms.joined)[:0]
-		lineBuffers.Put(ms.joined)
-		ms.joined = nil
-	}
+	ms.joined.Release()
 	for !whole {
-		if len(line) > 0 {
-			if ms.joined == nil {
-				ms.joined = lineBuffers.Get().(*[]byte)
-			}
-			if *ms.joined = append(*ms.joined, line...); len(*ms.joined) > maxResponse {
-				return nil, bufio.ErrTooLong
-			}
+		if ms.joined.Append(line); len(ms.joined.Bytes()) > maxResponse {
+			return nil, bufio.ErrTooLong
 		}
 		piece, err := ms.from.Next()
 		if errors.Is(err, io.EOF) {
@@ -319,9 +307,9 @@ func (ms *messages) line() ([]byte, error) {
 		}
 		line, ms.unread, whole = bytes.Cut(piece, []byte("\n"))
 	}
-	if ms.joined != nil {
-		*ms.joined = append(*ms.joined, line...)
-		line = *ms.joined
+	if len(ms.joined.Bytes()) > 0 {
+		ms.joined.Append(line)
+		line = ms.joined.Bytes()
 	}
 	return bytes.TrimSuffix(line, []byte("\r")), nil
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/internal/pooled"
 )
 
 var (
@@ -98,12 +99,16 @@ type waiter struct {
 // returns once a first result has arrived, because a proxy that buffers requests or responses
 // cannot carry a stream. The context applies only to opening.
 func Open(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Conn, error) {
-	return connect(ctx, t, url, "/stream", header, Operation{Method: http.MethodGet, Target: "/healthz"}, 64<<10)
+	c := &Conn{ping: Operation{Method: http.MethodGet, Target: "/healthz"}}
+	if err := c.connect(ctx, t, url, "/stream", header, 64<<10); err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
-// connect opens a stream at a path, and waits for the result of a first ping. It reads through a buffer of that many bytes.
-func connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, ping Operation, buffer int) (*Conn, error) {
-	c := &Conn{ping: ping, waiting: make(map[uint64]*waiter)}
+// connect opens the stream at a path, and waits for the result of a first ping. It reads through a buffer of that many bytes.
+func (c *Conn) connect(ctx context.Context, t http.RoundTripper, url, path string, header http.Header, buffer int) error {
+	c.waiting = make(map[uint64]*waiter)
 	c.wake = sync.NewCond(&c.mu)
 	c.spare.New = func() any { return &waiter{done: make(chan struct{}, 1)} }
 	var all context.Context
@@ -112,7 +117,7 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	context.AfterFunc(all, c.Close) // net/http waits for the body's Read, also when it gives up
 	r, err := http.NewRequestWithContext(all, http.MethodPost, url+path, body{c})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	maps.Copy(r.Header, header)
 	r.Header.Set("Content-Type", Type)
@@ -120,7 +125,7 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 	resp, err := t.RoundTrip(r)
 	if err != nil {
 		c.cancel()
-		return nil, err
+		return err
 	}
 	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != Type {
 		refusal := &RefusedError{Result{Status: resp.StatusCode, Fields: FieldsOf(resp.Header)}}
@@ -129,7 +134,7 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 		}
 		c.cancel()
 		_ = resp.Body.Close()
-		return nil, fmt.Errorf("%s %w: %w", url, ErrNoStreams, refusal)
+		return fmt.Errorf("%s %w: %w", url, ErrNoStreams, refusal)
 	}
 	c.common = resp.Header
 	c.idle = time.AfterFunc(idleTimeout, c.closeIfIdle)
@@ -140,11 +145,11 @@ func connect(ctx context.Context, t http.RoundTripper, url, path string, header 
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if errors.As(c.ended, new(*RefusedError)) { // before the operation was sent
-			return nil, c.ended
+			return c.ended
 		}
-		return nil, err
+		return err
 	}
-	return c, nil
+	return nil
 }
 
 // Ping returns how long an operation without an effect takes, or 0 and the error of [Conn.Do].
@@ -314,8 +319,14 @@ func (c *Conn) receive(from io.ReadCloser, buffer int) {
 	defer c.cancel()
 	defer from.Close() //nolint:errcheck // it was only read
 	in := bufio.NewReaderSize(from, buffer)
+	var frame pooled.Buffer
+	allocate := newBytes // callers keep results
+	if c.feeds != nil {
+		allocate = frame.Extend
+	}
 	for {
-		r, err := ReadResult(in, maxResult)
+		frame = pooled.Buffer{}
+		r, err := readResult(in, maxResult, allocate)
 		if err != nil {
 			c.end(fmt.Errorf("%w: %w", ErrBroken, err))
 			return
@@ -330,7 +341,7 @@ func (c *Conn) receive(from io.ReadCloser, buffer int) {
 			c.receivedEvents(r.Body)
 		}
 		if f := c.feeds[r.Number]; f != nil {
-			f.add(r)
+			f.add(r, frame)
 		}
 		w := c.waiting[r.Number]
 		delete(c.waiting, r.Number)

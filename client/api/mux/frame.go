@@ -116,7 +116,7 @@ func (o *Operation) Fits() bool { return len(o.Method)+1+len(o.Target)+len(o.Fie
 // ReadOperation reads a frame of at most limit bytes. It returns io.EOF if the stream ends
 // between frames.
 func ReadOperation(r *bufio.Reader, limit int) (o Operation, err error) {
-	number, head, body, err := read(r, limit, 64<<10)
+	number, head, body, err := read(r, limit, 64<<10, newBytes)
 	if err != nil {
 		return o, err
 	}
@@ -130,8 +130,12 @@ func ReadOperation(r *bufio.Reader, limit int) (o Operation, err error) {
 
 // ReadResult reads a frame of at most limit bytes. It returns io.EOF if the stream ends
 // between frames.
-func ReadResult(r *bufio.Reader, limit int) (res Result, err error) {
-	number, head, body, err := read(r, limit, limit)
+func ReadResult(r *bufio.Reader, limit int) (Result, error) { return readResult(r, limit, newBytes) }
+
+func newBytes(n int) []byte { return make([]byte, n) }
+
+func readResult(r *bufio.Reader, limit int, allocate func(n int) []byte) (res Result, err error) {
+	number, head, body, err := read(r, limit, limit, allocate)
 	if err != nil {
 		return res, err
 	}
@@ -151,7 +155,7 @@ func cutFields(head []byte) (line []byte, fields Fields) {
 }
 
 // read reads a frame of at most limit bytes. It allocates no more than trusted bytes before they have arrived.
-func read(r *bufio.Reader, limit, trusted int) (number uint64, head, body []byte, err error) {
+func read(r *bufio.Reader, limit, trusted int, allocate func(n int) []byte) (number uint64, head, body []byte, err error) {
 	fixed, err := r.Peek(fixedBytes)
 	if err != nil {
 		if len(fixed) > 0 {
@@ -166,16 +170,16 @@ func read(r *bufio.Reader, limit, trusted int) (number uint64, head, body []byte
 		return 0, nil, nil, fmt.Errorf("%w: the head of frame %d has %d bytes, and with the body %d, of at most %d", ErrMalformed, number, inHead, size, limit)
 	}
 	_, _ = r.Discard(fixedBytes) // it is there
-	whole, err := readWhole(r, int(size), trusted)
+	whole, err := readWhole(r, int(size), trusted, allocate)
 	if err != nil {
 		return 0, nil, nil, unexpected(err)
 	}
 	return number, whole[:inHead:inHead], whole[inHead:], nil
 }
 
-func readWhole(r *bufio.Reader, size, trusted int) ([]byte, error) {
+func readWhole(r *bufio.Reader, size, trusted int, allocate func(n int) []byte) ([]byte, error) {
 	if size <= trusted {
-		whole := make([]byte, size)
+		whole := allocate(size)
 		_, err := io.ReadFull(r, whole)
 		return whole, err
 	}

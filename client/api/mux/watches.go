@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/forkbikash/keyval/client/internal/pooled"
 )
 
 const (
@@ -31,14 +33,14 @@ type Watches struct {
 
 // OpenWatches is like [Open] for a stream of watches, which stays open until it is closed or breaks.
 func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header http.Header) (*Watches, error) {
-	c, err := connect(ctx, t, url, watchPath, header, Operation{Method: http.MethodDelete, Target: watchPath}, watchBuffer) // it ends no watch
-	if err != nil {
+	c := &Conn{ping: Operation{Method: http.MethodDelete, Target: watchPath}, feeds: make(map[uint64]*Feed)} // the ping ends no watch
+	if err := c.connect(ctx, t, url, watchPath, header, watchBuffer); err != nil {
 		return nil, err
 	}
 	w := &Watches{c: c}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.feeds, w.ping = make(map[uint64]*Feed), time.AfterFunc(pingEvery, w.keepAlive)
+	w.ping = time.AfterFunc(pingEvery, w.keepAlive)
 	return w, nil
 }
 
@@ -104,20 +106,27 @@ type Feed struct {
 	c      *Conn
 	number uint64
 	stop   func() bool
+	lent   pooled.Buffer // has the piece that Next has returned
 
 	// Guarded by c.mu.
 	changed sync.Cond
-	pieces  [][]byte
+	pieces  []piece
 	unread  int    // bytes of pieces
 	window  window // follows the rate of the reader
 	err     error
 }
 
-// add takes a result of the watch. The caller must hold c.mu.
-func (f *Feed) add(r Result) {
+// A piece is the body of a frame.
+type piece struct {
+	text  []byte
+	frame pooled.Buffer
+}
+
+// add takes a result of the watch, and the frame that it refers to. The caller must hold c.mu.
+func (f *Feed) add(r Result, frame pooled.Buffer) {
 	switch r.Status {
 	case http.StatusPartialContent:
-		f.pieces = append(f.pieces, r.Body)
+		f.pieces = append(f.pieces, piece{r.Body, frame})
 		f.unread += len(r.Body)
 		f.window.used += len(r.Body)
 		f.grant()
@@ -153,21 +162,22 @@ func (f *Feed) wait() error {
 	return nil
 }
 
-// Next returns the next piece of the watch's event stream, or io.EOF after the last. If the node has
-// refused the watch, the error is a [*RefusedError].
+// Next returns the next piece of the watch's event stream, which is valid until the next call, or io.EOF after
+// the last. If the node has refused the watch, the error is a [*RefusedError].
 func (f *Feed) Next() ([]byte, error) {
+	f.lent.Release()
 	f.c.mu.Lock()
 	defer f.c.mu.Unlock()
 	heldUp := len(f.pieces) > 0
 	if err := f.wait(); err != nil {
 		return nil, err
 	}
-	piece := f.pieces[0]
-	f.pieces[0], f.pieces = nil, f.pieces[1:]
-	f.window.measure(len(piece), heldUp, f.c.firstPing)
-	f.unread -= len(piece)
+	p := f.pieces[0]
+	f.lent, f.pieces[0], f.pieces = p.frame, piece{}, f.pieces[1:]
+	f.window.measure(len(p.text), heldUp, f.c.firstPing)
+	f.unread -= len(p.text)
 	f.grant()
-	return piece, nil
+	return p.text, nil
 }
 
 // grant refills the window, as far as the feed can hold more. The caller must hold c.mu.

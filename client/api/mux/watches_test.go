@@ -1,11 +1,16 @@
 package mux
 
 import (
+	"bytes"
+	"io"
 	"net/http"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/forkbikash/keyval/client/internal/pooled"
 )
 
 // fedFeed returns a feed on a link with the given round trip, and a function that delivers bytes to it.
@@ -14,7 +19,9 @@ func fedFeed(roundTrip time.Duration) (*Feed, func(bytes int)) {
 	c.wake = sync.NewCond(&c.mu)
 	f := &Feed{c: c}
 	f.changed.L = &c.mu
-	return f, func(bytes int) { f.add(Result{Status: http.StatusPartialContent, Body: make([]byte, bytes)}) }
+	return f, func(bytes int) {
+		f.add(Result{Status: http.StatusPartialContent, Body: make([]byte, bytes)}, pooled.Buffer{})
+	}
 }
 
 // room returns how much the node may send to f.
@@ -77,7 +84,7 @@ func TestWindowNarrowsOnlyWhenHeldUp(t *testing.T) {
 					time.Sleep(time.Second)
 					c.mu.Lock()
 					c.receivedEvents([]byte(tc.piece))
-					f.add(Result{Status: http.StatusPartialContent, Body: []byte(tc.piece)})
+					f.add(Result{Status: http.StatusPartialContent, Body: []byte(tc.piece)}, pooled.Buffer{})
 					c.mu.Unlock()
 					if reader.Wait(); !tc.readerWaits {
 						_, _ = f.Next()
@@ -98,5 +105,35 @@ func TestFeedBuffersForBlockedReader(t *testing.T) {
 	}
 	if f.unread < maxUnread-Window || f.unread > maxUnread {
 		t.Errorf("it holds %d bytes, want about %d", f.unread, maxUnread)
+	}
+}
+
+// A piece stays intact while later ones arrive, and then its memory is reused.
+func TestPiecesAreReused(t *testing.T) {
+	const pieces, size = 1000, 30_000
+	f, _ := fedFeed(time.Millisecond)
+	c := f.c
+	f.number, c.feeds = 1, map[uint64]*Feed{1: f}
+	c.cancel, c.idle, c.expiry = func() {}, time.NewTimer(time.Hour), time.NewTimer(time.Hour)
+	from, node := io.Pipe()
+	defer node.Close() //nolint:errcheck // it never fails
+	go c.receive(from, watchBuffer)
+	var frames [3][]byte
+	for i := range frames {
+		frames[i] = (&Result{Number: 1, Status: http.StatusPartialContent, Body: bytes.Repeat([]byte{byte(i)}, size)}).Append(nil)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, _ = node.Write(frames[0])
+	for i := range pieces {
+		piece, err := f.Next()
+		_, _ = node.Write(frames[(i+1)%len(frames)])
+		if n := bytes.Count(piece, []byte{byte(i % len(frames))}); err != nil || n != size {
+			t.Fatalf("piece %d has %d of its %d bytes, %v", i, n, size, err)
+		}
+	}
+	runtime.ReadMemStats(&after)
+	if got := after.TotalAlloc - before.TotalAlloc; got > pieces*size/2 { // with the race detector, a pool drops a quarter
+		t.Errorf("%d bytes of events have allocated %d", pieces*size, got)
 	}
 }
