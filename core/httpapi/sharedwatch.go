@@ -37,6 +37,10 @@ const (
 	// Events of up to smallBytes do not wait for room in the stream's window, and so overtake large ones.
 	smallBytes = 4 << 10
 
+	// roomTimeout is how long a watch or a stream may wait for room. It exceeds writeTimeout, because a grant must
+	// wait until the events have crossed the link, and a write only until the kernel has them.
+	roomTimeout = time.Minute
+
 	// sharedWatchBytes is what a watch takes beyond the hub's estimate. BenchmarkSharedWatches measures the sum.
 	sharedWatchBytes = 256
 )
@@ -61,7 +65,7 @@ type sharedWatches struct {
 	of       map[*watch.Watch]*sharedWatch
 	behind   []*sharedWatch // have more to send, and room for it; served round-robin. Some may have ended
 	room     int64          // bytes that the stream may send; negative if small events have exceeded its window
-	starved  bool           // the last tick found no room, and none was granted since
+	waiting  time.Time      // when a tick found no room; zero after a grant
 	results  []byte         // waiting to be sent
 	broken   bool           // nothing more can be sent
 	lastUsed time.Time      // of the last operation
@@ -72,10 +76,10 @@ type sharedWatch struct {
 	*watchStream // nil until it has started
 	on           *sharedWatches
 	number       uint64
-	room         int64       // bytes that it may send, if the stream may too
-	held         [][]byte    // the rest of a chunk, which waits for room
-	stalled      *time.Timer // runs while it has more to send and no room; nil otherwise
-	stop         func()      // cancels its start, or ends its supervision
+	room         int64     // bytes that it may send, if the stream may too
+	held         [][]byte  // the rest of a chunk, which waits for room
+	waiting      time.Time // since when it has more to send and no room; otherwise zero
+	stop         func()    // cancels its start, or ends its supervision
 }
 
 // postWatch serves a stream of watches until its client ends it, or the node does.
@@ -216,8 +220,8 @@ func (s *sharedWatches) handle(o *mux.Operation) {
 			s.start(ctx, w, o)
 		})
 	case o.Method == http.MethodPatch && o.Target == pathWatch && err == nil:
-		if o.Number == 0 {
-			s.room, s.starved = s.room+int64(room), s.starved && room == 0
+		if o.Number == 0 && room > 0 {
+			s.room, s.waiting = s.room+int64(room), time.Time{}
 		} else if w != nil {
 			s.grant(w, int64(room))
 		}
@@ -348,9 +352,9 @@ func (s *sharedWatches) schedule(w *sharedWatch) {
 	w.watch.Yield()
 	if w.room > 0 {
 		s.behind = append(s.behind, w)
-		return
+	} else {
+		w.waiting = time.Now()
 	}
-	w.stalled = time.AfterFunc(writeTimeout, func() { s.do(func() { s.finish(w, os.ErrDeadlineExceeded) }) })
 }
 
 func (w *sharedWatch) hasMore() bool { return len(w.held) > 0 || w.watch.Behind() }
@@ -358,18 +362,25 @@ func (w *sharedWatch) hasMore() bool { return len(w.held) > 0 || w.watch.Behind(
 // grant lets a watch send more bytes.
 func (s *sharedWatches) grant(w *sharedWatch, bytes int64) {
 	w.room += bytes
-	if w.stalled != nil && bytes > 0 && w.stalled.Stop() {
-		w.stalled = nil
+	if !w.waiting.IsZero() && bytes > 0 {
+		w.waiting = time.Time{}
 		s.schedule(w)
 	}
 }
 
-// checkRoom ends a stream whose client has granted it no room since the last call.
+// checkRoom ends the watches, or the stream, that have waited too long for room.
 func (s *sharedWatches) checkRoom() {
-	if s.starved {
-		s.breakOff(os.ErrDeadlineExceeded)
+	overdue := func(waiting time.Time) bool { return !waiting.IsZero() && time.Since(waiting) >= roomTimeout }
+	for _, w := range s.of {
+		if overdue(w.waiting) {
+			s.finish(w, os.ErrDeadlineExceeded)
+		}
 	}
-	s.starved = s.room <= 0 && len(s.behind) > 0
+	if overdue(s.waiting) {
+		s.breakOff(os.ErrDeadlineExceeded)
+	} else if s.waiting.IsZero() && s.room <= 0 && len(s.behind) > 0 {
+		s.waiting = time.Now()
+	}
 }
 
 // reportProgress sends their position to the watches that wait for changes, and ends an unused stream.
@@ -415,9 +426,6 @@ func (s *sharedWatches) remove(w *sharedWatch) {
 	delete(s.all, w.number)
 	w.stop()
 	w.held = nil
-	if w.stalled != nil {
-		w.stalled.Stop()
-	}
 	if w.watchStream != nil {
 		delete(s.of, w.watch)
 		w.leave()

@@ -343,12 +343,62 @@ func TestStreamWithoutRoomEnds(t *testing.T) {
 		go io.Copy(io.Discard, r.results) //nolint:errcheck // it ends with the stream
 		r.send(1, "PATCH /watch", "200000")
 		for range 4 {
-			time.Sleep(progressEvery - time.Second)
+			time.Sleep(roomTimeout - time.Second)
 			r.send(0, "PATCH /watch", "1")
 		}
+		time.Sleep(roomTimeout - time.Second)
 		s.wantWatches(t, 2)
+		r.send(0, "PATCH /watch", "0")
 		time.Sleep(2 * progressEvery)
 		s.wantWatches(t, 0)
+	})
+}
+
+func TestWatchWithoutRoomEnds(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		r := s.openHeld(t)
+		go io.Copy(io.Discard, r.results) //nolint:errcheck // it ends with the stream
+		r.send(0, "PATCH /watch", "200000")
+		for range 4 {
+			r.send(1, "PATCH /watch", "2000")
+			time.Sleep(roomTimeout - time.Second)
+		}
+		s.wantWatches(t, 2)
+		r.send(1, "PATCH /watch", "0")
+		time.Sleep(2 * progressEvery)
+		s.wantWatches(t, 1)
+	})
+}
+
+// Delivery to many watches of a stream pauses for writes, as it would if each had a connection.
+func TestStreamPausesForWrites(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		const watches, writes = 50, 100
+		r := s.openRaw(t)
+		r.send(0, "PATCH /watch", "100000000")
+		for i := range uint64(watches) {
+			r.send(i+1, "GET /watch?key=a", "")
+			r.want(i+1, 206, "event: progress")
+			r.send(i+1, "PATCH /watch", "1000000")
+		}
+		go func() {
+			for range writes {
+				s.Apply(t, command.Write(command.Put([]byte("a"), bytes.Repeat([]byte("v"), 3000))))
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		var longest time.Duration
+		for events := 0; events < watches*writes; time.Sleep(100 * time.Microsecond) {
+			began := time.Now()
+			got, err := mux.ReadResult(r.results, 1<<20)
+			if err != nil {
+				t.Fatal(err)
+			}
+			longest, events = max(longest, time.Since(began)), events+bytes.Count(got.Body, []byte("event: put"))
+		}
+		if longest < 10*time.Millisecond {
+			t.Errorf("the longest pause was %v, want time for several writes", longest)
+		}
 	})
 }
 

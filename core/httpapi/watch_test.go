@@ -388,7 +388,9 @@ func TestSlowWatch(t *testing.T) {
 		if now := s.handler.Activity(); now.Watches != 2 || now.WatchesBehind < 5 {
 			t.Errorf("the slow one is behind, and there is %+v", now)
 		}
-		quick.want(progress("10", 10), progress("10", 10))
+		for range roomTimeout/progressEvery + 2 {
+			quick.want(progress("10", 10))
+		}
 		if now := s.handler.Activity(); now.Watches != 1 || now.WatchesBehind != 0 {
 			t.Errorf("the quick one goes on alone, and there is %+v", now)
 		}

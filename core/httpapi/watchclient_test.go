@@ -317,7 +317,7 @@ func TestBlockedClientWatch(t *testing.T) {
 		if _, err := w.client.Status(t.Context(), "n1"); err != nil {
 			t.Error(err)
 		}
-		time.Sleep(writeTimeout)
+		time.Sleep(roomTimeout + progressEvery)
 		s.wantWatches(t, each)
 		close(unblock)
 		w.wantSeen(time.Second, 10, 2*each)
@@ -356,7 +356,7 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 	})
 }
 
-// A whole window takes longer to cross this link than the node waits for room.
+// A whole window takes longer to cross this link than a write may take.
 func TestLargeEventCrossesVeryThinLink(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
 		for range fewConns - 1 { // so that the next one is on the stream

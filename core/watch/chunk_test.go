@@ -80,6 +80,26 @@ func TestSlowWatchesShareOneBatch(t *testing.T) {
 	}
 }
 
+// A chunk that was just filled is as long as it can be, even if it is short.
+func TestFreshChunkIsEncodedOnce(t *testing.T) {
+	n := feedtest.New()
+	h := NewHub(n, Limits{Watches: 10})
+	encoded := 0
+	dots := h.NewChunks(func(b []byte, _ fsm.Event) ([]byte, error) {
+		encoded++
+		return append(b, '.'), nil
+	})
+	for range chunkEvents + 1 {
+		n.Put(t, "a")
+	}
+	first, second := join(t, h, fsm.Prefix("a")), join(t, h, fsm.Prefix("a"))
+	defer first.Leave()
+	defer second.Leave()
+	if c := dots.Read(first, first.At()); len(c.Text) != chunkEvents || encoded != chunkEvents {
+		t.Errorf("the chunk has %d events, and %d were encoded; want %d", len(c.Text), encoded, chunkEvents)
+	}
+}
+
 func TestChunkLargerThanCacheIsShared(t *testing.T) {
 	n := feedtest.New()
 	h := NewHub(n, Limits{Watches: 10})
