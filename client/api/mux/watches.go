@@ -45,7 +45,9 @@ func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header ht
 }
 
 func (w *Watches) keepAlive() {
-	_, _ = w.c.Do(context.Background(), new(w.c.ping), time.Now().Add(pingTimeout)) // which ends a silent stream
+	ctx, cancel := context.WithTimeout(context.Background(), pingTimeout)
+	defer cancel()
+	_, _ = w.c.Ping(ctx) // which ends a silent stream, but not one whose answer waits behind events
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
 	if w.c.ended == nil && !w.c.closing {

@@ -1,10 +1,13 @@
 package mux
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"io"
 	"net/http"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -136,4 +139,53 @@ func TestPiecesAreReused(t *testing.T) {
 	if got := after.TotalAlloc - before.TotalAlloc; got > pieces*size/2 { // with the race detector, a pool drops a quarter
 		t.Errorf("%d bytes of events have allocated %d", pieces*size, got)
 	}
+}
+
+// A burst on a fast link need not wait for the end of a measurement.
+func TestWindowOpensWithinBurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, deliver := fedFeed(0)
+		for range 8 {
+			deliver(room(f))
+			_, _ = f.Next()
+		}
+		if room(f) < maxWindow {
+			t.Errorf("there is room for %d bytes, want %d", room(f), maxWindow)
+		}
+	})
+}
+
+// trickling is a node that answers only the first ping, and then sends a piece after each of its gaps.
+type trickling []time.Duration
+
+func (gaps trickling) RoundTrip(r *http.Request) (*http.Response, error) {
+	results, node := io.Pipe()
+	context.AfterFunc(r.Context(), func() { _ = node.Close() })
+	go func() {
+		ping, _ := ReadOperation(bufio.NewReader(r.Body), maxHead)
+		_, _ = node.Write((&Result{Number: ping.Number, Status: http.StatusOK}).Append(nil))
+		for _, gap := range gaps {
+			time.Sleep(gap)
+			_, _ = node.Write((&Result{Number: 99, Status: http.StatusPartialContent, Body: []byte("x")}).Append(nil))
+		}
+	}()
+	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {Type}}, Body: results}, nil
+}
+
+// On a thin link, the answer to a ping waits behind events. Only silence ends the stream.
+func TestOnlySilenceEndsWatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const gap, pieces = pingTimeout - time.Second, 10
+		w, err := OpenWatches(t.Context(), slices.Repeat(trickling{gap}, pieces), "http://n1", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer w.Close()
+		if time.Sleep(pieces * gap); w.Ended() {
+			t.Error("the stream has ended while events arrived")
+		}
+		if time.Sleep(pingEvery + 2*pingTimeout); !w.Ended() {
+			t.Error("a silent stream has not ended")
+		}
+	})
 }

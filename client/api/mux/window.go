@@ -29,12 +29,12 @@ type window struct {
 func (w *window) size() int { return Window + w.extra }
 
 // measure adds n bytes to the rate that the window follows. They come in bursts, so a measurement must span the
-// gap between two. The window narrows only if they were held up, because a pause between events says nothing
-// about the link or the reader.
+// gap between two, or more than a window. The window narrows only if they were held up, because a pause between
+// events says nothing about the link or the reader.
 func (w *window) measure(n int, heldUp bool, roundTrip time.Duration) {
 	w.bytes += n
-	if took, period := time.Since(w.since), 2*roundTrip+windowSlack; took >= period/4 {
-		if extra := int(min(float64(w.bytes)*float64(period)/float64(took), maxWindow)); heldUp || extra > w.extra {
+	if took, period := time.Since(w.since), 2*roundTrip+windowSlack; took >= period/4 || w.bytes > w.size() {
+		if extra := int(min(float64(w.bytes)*float64(period)/float64(max(took, period/4)), maxWindow)); heldUp || extra > w.extra {
 			w.extra = extra
 		}
 		w.bytes, w.since = 0, time.Now()
