@@ -73,6 +73,7 @@ type Conn struct {
 	feeds    map[uint64]*Feed // nil unless it carries watches
 	window   window           // of those
 	midEvent bool             // their last piece has ended within an event
+	lastPart time.Time        // when one last did
 	spare    sync.Pool        // of waiters
 	last     uint64           // number of the latest operation
 	received uint64           // count of results

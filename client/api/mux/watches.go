@@ -18,7 +18,7 @@ const (
 	watchBuffer = 4 << 10
 
 	// A stream of watches is pinged every pingEvery, which also keeps proxies from closing it. It is
-	// broken if nothing arrives within pingTimeout of a ping.
+	// broken if a ping has no answer within pingTimeout, unless that may be waiting behind a large event.
 	pingEvery   = 15 * time.Second
 	pingTimeout = 30 * time.Second
 
@@ -47,10 +47,13 @@ func OpenWatches(ctx context.Context, t http.RoundTripper, url string, header ht
 func (w *Watches) keepAlive() {
 	ctx, cancel := context.WithTimeout(context.Background(), pingTimeout)
 	defer cancel()
-	_, _ = w.c.Ping(ctx) // which ends a silent stream, but not one whose answer waits behind events
+	began := time.Now()
+	_, err := w.c.Ping(ctx)
 	w.c.mu.Lock()
 	defer w.c.mu.Unlock()
-	if w.c.ended == nil && !w.c.closing {
+	if err != nil && w.c.lastPart.Before(began) {
+		w.c.Abort()
+	} else if w.c.ended == nil && !w.c.closing {
 		w.ping.Reset(pingEvery)
 	}
 }

@@ -155,37 +155,53 @@ func TestWindowOpensWithinBurst(t *testing.T) {
 	})
 }
 
-// trickling is a node that answers only the first ping, and then sends a piece after each of its gaps.
-type trickling []time.Duration
+// trickling is a node that answers only the first ping, and then sends its pieces, one in each interval.
+type trickling struct {
+	pieces   []string
+	interval time.Duration
+}
 
-func (gaps trickling) RoundTrip(r *http.Request) (*http.Response, error) {
-	results, node := io.Pipe()
-	context.AfterFunc(r.Context(), func() { _ = node.Close() })
+func (n trickling) RoundTrip(r *http.Request) (*http.Response, error) {
+	results, to := io.Pipe()
+	context.AfterFunc(r.Context(), func() { _ = to.Close() })
 	go func() {
 		ping, _ := ReadOperation(bufio.NewReader(r.Body), maxHead)
-		_, _ = node.Write((&Result{Number: ping.Number, Status: http.StatusOK}).Append(nil))
-		for _, gap := range gaps {
-			time.Sleep(gap)
-			_, _ = node.Write((&Result{Number: 99, Status: http.StatusPartialContent, Body: []byte("x")}).Append(nil))
+		_, _ = to.Write((&Result{Number: ping.Number, Status: http.StatusOK}).Append(nil))
+		for _, piece := range n.pieces {
+			time.Sleep(n.interval)
+			_, _ = to.Write((&Result{Number: 99, Status: http.StatusPartialContent, Body: []byte(piece)}).Append(nil))
 		}
 	}()
 	return &http.Response{StatusCode: http.StatusOK, Header: http.Header{"Content-Type": {Type}}, Body: results}, nil
 }
 
-// On a thin link, the answer to a ping waits behind events. Only silence ends the stream.
-func TestOnlySilenceEndsWatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const gap, pieces = pingTimeout - time.Second, 10
-		w, err := OpenWatches(t.Context(), slices.Repeat(trickling{gap}, pieces), "http://n1", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer w.Close()
-		if time.Sleep(pieces * gap); w.Ended() {
-			t.Error("the stream has ended while events arrived")
-		}
-		if time.Sleep(pingEvery + 2*pingTimeout); !w.Ended() {
-			t.Error("a silent stream has not ended")
-		}
-	})
+func TestUnansweredPing(t *testing.T) {
+	const part, whole, interval = "data: x", "data: x\n\n", 7 * time.Second
+	for _, tc := range []struct {
+		name   string
+		pieces []string
+		ends   bool
+	}{
+		{"a silent node", nil, true},
+		{"a proxy forwards only the events", []string{whole}, true},
+		{"a large event is crossing a thin link", []string{part, whole}, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, err := OpenWatches(t.Context(), trickling{slices.Repeat(tc.pieces, 40), interval}, "http://n1", nil)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer w.Close()
+				for range 4 {
+					if time.Sleep(pingEvery + pingTimeout + time.Second); w.Ended() != tc.ends {
+						t.Errorf("the stream has ended: %v, want %v", w.Ended(), tc.ends)
+					}
+				}
+				if time.Sleep(time.Hour); !w.Ended() {
+					t.Error("the stream has outlasted its last piece by most of an hour")
+				}
+			})
+		})
+	}
 }

@@ -54,6 +54,8 @@ func (c *Conn) refill(number uint64, w *window, room int) {
 func (c *Conn) receivedEvents(piece []byte) {
 	c.window.used += len(piece)
 	c.window.measure(len(piece), c.midEvent, c.firstPing)
-	c.midEvent = !bytes.HasSuffix(piece, []byte("\n\n"))
+	if c.midEvent = !bytes.HasSuffix(piece, []byte("\n\n")); c.midEvent {
+		c.lastPart = time.Now()
+	}
 	c.refill(0, &c.window, c.window.size())
 }
