@@ -36,7 +36,7 @@ const responseBuffer = 4 << 10
 
 func newLink(c *conn, path *flow.Path) link {
 	w := &meteredWriter{w: c, meter: flow.NewMeter(path)}
-	return link{c, newStream(c, w, responseBuffer, bufferSize), path, w}
+	return link{c, newStream(c, w, responseBuffer, bufferSize, maxResponseBytes), path, w}
 }
 
 // dial returns a connection that has not been used: one on standby, or a new one.

@@ -159,7 +159,7 @@ func (r *requests) count(n int) {
 
 // begin is called with every value.
 func (r *requests) begin(v value) error {
-	if r.values++; r.values > maxValues {
+	if r.values++; r.values > maxValues || v.isList && v.children > maxValues {
 		return fmt.Errorf("sent a request of more than %d values", maxValues)
 	}
 	if r.fields < 0 {

@@ -49,7 +49,7 @@ func TestRejectsMalformedRequests(t *testing.T) {
 		{"a list for a name", "\x00" + fixmap + "\x94Size", "not a Raft request"},
 		{"no number for a size", "\x02" + fixmap + text + "Size\xc0", "not a Raft request"},
 		{"4 GiB of bytes", "\x00" + fixmap + text + "Data" + bin32 + most + strings.Repeat("x", 1000), "more than 1000 bytes"},
-		{"a list of 4 Gi", "\x00" + fixmap + text + "Data" + array32 + most + strings.Repeat("\x80", 1000), "more than 1000 bytes"},
+		{"a list of 4 Gi", "\x00" + fixmap + text + "Data" + array32 + most, "values"},
 		{"a map of 4 Gi", "\x00" + map32 + most + strings.Repeat("\xa0\xc0", 1000), "more than 1000 bytes"},
 		{"a time of 4 GiB", "\x00" + fixmap + "\xa7Entries\x91" + fixmap + "\xaaAppendedAt" + bin32 + most, "not a Raft request"},
 		{"a time of 4 GiB under a name in a list", "\x00" + fixmap + "\xa7Entries\x91" + fixmap + "\x9aAppendedAt" + bin32 + most, "not a Raft request"},
@@ -67,7 +67,7 @@ func TestRejectsMalformedRequests(t *testing.T) {
 		})
 	}
 	many := requests{limit: 1 << 30}
-	if err := many.follow([]byte("\x00" + fixmap + text + "Data" + array32 + most + strings.Repeat("\x80", maxValues))); err == nil || !strings.Contains(err.Error(), "values") {
+	if err := many.follow([]byte("\x00" + fixmap + text + "Data" + array32 + "\x00\x02\x00\x00" + strings.Repeat("\x80", maxValues))); err == nil || !strings.Contains(err.Error(), "values") {
 		t.Errorf("%d empty entries: got %v", maxValues, err)
 	}
 }
@@ -128,7 +128,7 @@ func TestMisbehavingMember(t *testing.T) {
 	for name, sends := range map[string]string{
 		"stops within bytes": "\x00\x81\xa4Data\xc6\xff\xff\xff\xffx",
 		"a time of 4 GiB":    "\x00\x81\xa7Entries\x91\x81\xaaAppendedAt\xc6\xff\xff\xff\xff",
-		"values without end": "\x00\x81\xa7Entries\xdd\xff\xff\xff\xff",
+		"values without end": "\x00\x81\xa7Entries\xdd\x00\x02\x00\x00",
 	} {
 		t.Run(name, func(t *testing.T) {
 			var book testbed.LogBuffer

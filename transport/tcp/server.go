@@ -34,7 +34,7 @@ func (n *network) serve(c *conn) {
 	}
 	reports, limits := &reporter{w: carrier}, n.layer.settings
 	in := &incoming{Conn: carrier, requests: requests{limit: limits.message}, readTimeout: limits.timeout, reporter: reports}
-	err = n.handleAll(newStream(in, in, bufferSize, responseBuffer), reports)
+	err = n.handleAll(newStream(in, in, bufferSize, responseBuffer, limits.message), reports)
 	if checked, ok := carrier.(*checkedConn); ok && checked.damaged.Load() {
 		return // it has logged that
 	}

@@ -50,10 +50,13 @@ type stream struct {
 	encoder *codec.Encoder
 }
 
-func newStream(r io.Reader, w io.Writer, readBuffer, writeBuffer int) *stream {
+// newStream returns a stream that reads messages of up to limit bytes, which r must enforce.
+func newStream(r io.Reader, w io.Writer, readBuffer, writeBuffer int, limit int64) *stream {
 	s := &stream{in: bufio.NewReaderSize(r, readBuffer), out: bufio.NewWriterSize(w, writeBuffer)}
 	s.printer.w = s.out
-	s.decoder, s.encoder = codec.NewDecoder(s.in, msgpackHandle()), codec.NewEncoder(s.out, msgpackHandle())
+	h := msgpackHandle()
+	h.MaxInitLen = int(min(limit, math.MaxInt32)) // by default, it copies a value again for every 256 KiB that it reads
+	s.decoder, s.encoder = codec.NewDecoder(s.in, h), codec.NewEncoder(s.out, h)
 	return s
 }
 

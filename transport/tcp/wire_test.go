@@ -7,6 +7,7 @@ import (
 	"math"
 	"net"
 	"reflect"
+	"runtime"
 	"testing"
 	"time"
 
@@ -86,7 +87,7 @@ func packed(message any) []byte {
 func TestCodersMatchMsgpack(t *testing.T) {
 	for _, want := range samples() {
 		var b bytes.Buffer
-		s := newStream(&b, &b, 16, 16)
+		s := newStream(&b, &b, 16, 16, maxResponseBytes)
 		code(&s.printer, want)
 		if err := s.out.Flush(); err != nil || !bytes.Equal(b.Bytes(), packed(want)) {
 			t.Fatalf("printed\n%.300q, %v, want\n%.300q", b.Bytes(), err, packed(want))
@@ -95,6 +96,20 @@ func TestCodersMatchMsgpack(t *testing.T) {
 		if code(&p, got); p.failed || len(p.rest) > 0 || !reflect.DeepEqual(got, want) {
 			t.Fatalf("parsed %.300q wrongly: failed %v, %d bytes left", b.Bytes(), p.failed, len(p.rest))
 		}
+	}
+}
+
+func TestLargeEntryIsNotCopiedRepeatedly(t *testing.T) {
+	const size = 16 << 20
+	from, to := open(t, rafttransport.Config{ID: "a"}), open(t, rafttransport.Config{ID: "b"})
+	testbed.Serve(t, to, func(rpc raft.RPC) { rpc.Respond(new(raft.AppendEntriesResponse), nil) })
+	request := &raft.AppendEntriesRequest{Entries: []*raft.Log{{Data: make([]byte, size)}}}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	err := from.AppendEntries("b", to.LocalAddr(), request, new(raft.AppendEntriesResponse))
+	runtime.ReadMemStats(&after)
+	if got := after.TotalAlloc - before.TotalAlloc; err != nil || got > 4*size {
+		t.Errorf("an entry of %d bytes has allocated %d, %v", size, got, err)
 	}
 }
 
