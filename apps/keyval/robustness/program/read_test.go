@@ -121,9 +121,16 @@ func TestWatchLeavesCutOffNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, "", 2, fast...)
 	_, cut := c.joinBehindLink()
-	c.nodes[0].put("color", "old")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
+	writer := c.client() // unlike node.put, it writes only once if it must retry
+	put := func(value string) {
+		t.Helper()
+		if _, err := writer.Put(ctx, "color", []byte(value)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put("old")
 	kv, values := c.client(), make(chan string, 2*len(c.nodes))
 	expect := func(want string) {
 		t.Helper()
@@ -147,7 +154,7 @@ func TestWatchLeavesCutOffNode(t *testing.T) {
 		expect("old")
 	}
 	cut()
-	c.nodes[0].put("color", "new")
+	put("new")
 	for range c.nodes {
 		expect("new")
 	}
