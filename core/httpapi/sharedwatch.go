@@ -92,7 +92,7 @@ func (h *Handler) postWatch(w *response, r *http.Request, _ string) error {
 	s := &sharedWatches{
 		h: h, request: r, common: header.Clone(), from: w.streamCaller(), work: make(chan func()),
 		starting: semaphore.NewWeighted(maxStartingBytes), handing: make(chan struct{}, 1),
-		to: to, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(), room: mux.Window,
+		to: inChunks{to}, all: map[uint64]*sharedWatch{}, of: map[*watch.Watch]*sharedWatch{}, lastUsed: time.Now(), room: mux.Window,
 	}
 	// The client may hold as many watches as it could with a connection for each.
 	s.group = h.service.Watches().NewGroupFor(watch.Owner{Client: s.from.Client()})
@@ -461,7 +461,7 @@ func (w *sharedWatch) write(text []byte) error {
 
 // nextBytes is the most that the next result may have. The client grants room only after a whole one, so on a
 // thin link it must not fill the stream's window.
-func (w *sharedWatch) nextBytes() int64 { return max(smallBytes, min(w.room, w.on.room/4)) }
+func (w *sharedWatch) nextBytes() int64 { return max(smallBytes, min(w.room, w.on.room/8)) }
 
 // release sends the next part of the held text.
 func (w *sharedWatch) release() {
@@ -477,20 +477,27 @@ func (w *sharedWatch) sendPiece(text []byte) {
 	w.on.send(&mux.Result{Number: w.number, Status: http.StatusPartialContent, Body: text})
 }
 
-// send queues a result, and flushes once there is a chunk's worth.
+// send queues a result, and flushes once there is a chunk's worth. It copies no more than a chunk.
 func (s *sharedWatches) send(r *mux.Result) {
-	if s.results = r.Append(s.results); len(s.results) >= watch.ChunkBytes {
+	copied := min(len(r.Body), watch.ChunkBytes)
+	if s.results = append(r.AppendHead(s.results), r.Body[:copied]...); len(s.results) >= watch.ChunkBytes {
 		s.flush()
+		s.write(r.Body[copied:])
 	}
 }
 
 func (s *sharedWatches) flush() {
-	if len(s.results) > 0 && !s.broken {
-		if err := s.to.write(s.results); err != nil {
-			s.breakOff(err)
-		}
-	}
+	s.write(s.results)
 	s.results = s.results[:0]
+}
+
+func (s *sharedWatches) write(frames []byte) {
+	if s.broken {
+		return
+	}
+	if err := s.to.write(frames); err != nil {
+		s.breakOff(err)
+	}
 }
 
 // breakOff ends a stream on which nothing more can be sent.

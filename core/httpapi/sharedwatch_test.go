@@ -21,6 +21,7 @@ import (
 	"github.com/forkbikash/keyval/core/command"
 	"github.com/forkbikash/keyval/core/httpapi/internal/opstream"
 	"github.com/forkbikash/keyval/core/node"
+	"github.com/forkbikash/keyval/core/watch"
 )
 
 // sharing is a transport that sends each GET /watch on one stream, so that a test can run on both paths. The
@@ -334,6 +335,57 @@ func TestLargeEventWaitsForBothWindows(t *testing.T) {
 		for text := []byte(nil); !bytes.HasSuffix(text, []byte("}\n\n")); {
 			text = append(text, r.wantEvents(1, 1)...)
 		}
+	})
+}
+
+// The client can grant room after TCP's first round trip. With enough room, it need not join an event's pieces.
+func TestPiecesFollowWindows(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		const firstRoundTrip = 14_000 // ten segments
+		r := s.openRaw(t)
+		r.send(1, "GET /watch?key=a", "")
+		r.want(1, 206, "event: progress")
+		s.putLarge(t, 1)
+		text := r.wantEvents(1, 1)
+		if len(text) > firstRoundTrip {
+			t.Errorf("the first piece has %d bytes, want at most %d", len(text), firstRoundTrip)
+		}
+		go func() {
+			r.send(0, "PATCH /watch", "4000000")
+			r.send(1, "PATCH /watch", "4000000")
+		}()
+		for !bytes.HasSuffix(text, []byte("\n\n")) {
+			text = r.wantEvents(1, 1)
+		}
+		synctest.Wait()
+		s.putLarge(t, 1)
+		if text = r.wantEvents(1, 1); len(text) < 100<<10 || !bytes.HasSuffix(text, []byte("}\n\n")) {
+			t.Errorf("got a piece of %d bytes, want the whole event", len(text))
+		}
+	})
+}
+
+// Each chunk of a large event has its own deadline.
+func TestLargeEventCrossesSlowLink(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		lone, r := s.watch(t, "key=a", ""), s.openRaw(t)
+		defer lone.body.Close() //nolint:errcheck // it was only read
+		lone.want(progress("0", 0))
+		r.send(0, "PATCH /watch", "8000000")
+		r.send(1, "GET /watch?key=a", "")
+		r.want(1, 206, "event: progress")
+		r.send(1, "PATCH /watch", "8000000")
+		synctest.Wait()
+		s.Apply(t, command.Write(command.Put([]byte("a"), bytes.Repeat([]byte("v"), 8*watch.ChunkBytes))))
+		for range 16 {
+			time.Sleep(writeTimeout / 4)
+			for name, text := range map[string]*bufio.Reader{"lone": lone.text, "shared": r.results} {
+				if _, err := text.Discard(watch.ChunkBytes / 2); err != nil {
+					t.Fatalf("the %s watch has ended: %v", name, err)
+				}
+			}
+		}
+		s.wantWatches(t, 2)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -331,7 +332,7 @@ func (s *watchStream) respond(w *response, r *http.Request) {
 	w.setCommon(header)
 	if r.Method != http.MethodHead {
 		if conn := hijackConn(w, r); conn != nil {
-			s.to = conn
+			s.to = inChunks{conn}
 			s.place, w.place = w.place, ratelimit.Place{}
 			go s.serveConn(conn) // Handler.Close waits for it
 			return
@@ -342,7 +343,7 @@ func (s *watchStream) respond(w *response, r *http.Request) {
 	if r.Method != http.MethodHead {
 		to := responseSink{w, http.NewResponseController(w.ResponseWriter)}
 		defer to.armDeadline()
-		s.to = to
+		s.to = inChunks{to}
 		s.serveResponse(r)
 	}
 }
@@ -498,18 +499,14 @@ func (s *watchStream) awaitDisconnect(ctx context.Context, conn *connection, lea
 	awaitDisconnect(ctx, conn, probeAfter/10, ask, leave)
 }
 
-// send writes text in chunks, each with its own deadline.
+// send writes whole events.
 func (s *watchStream) send(text []byte) error {
+	if len(text) == 0 {
+		return nil
+	}
 	s.sending.Lock()
 	defer s.sending.Unlock()
-	for len(text) > 0 {
-		piece := text[:min(len(text), watch.ChunkBytes)]
-		text = text[len(piece):]
-		if err := s.to.write(piece); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.to.write(text)
 }
 
 // A browser's EventSource reconnects after a 200 response ends or the connection breaks, but never
@@ -556,8 +553,20 @@ func (s *watchStream) reset(why *failure) error {
 	return s.progress(s.watch.At())
 }
 
-// sink is the destination of a stream. Its write takes at most writeTimeout, and does not keep text.
+// sink is the destination of a stream.
 type sink interface{ write(text []byte) error }
+
+// inChunks is a sink that writes to the network in chunks, so that each has its own deadline.
+type inChunks struct{ sink }
+
+func (s inChunks) write(text []byte) error {
+	for chunk := range slices.Chunk(text, watch.ChunkBytes) {
+		if err := s.sink.write(chunk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // responseSink writes to a net/http response.
 type responseSink struct {

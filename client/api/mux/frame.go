@@ -98,10 +98,12 @@ func (o *Operation) Append(b []byte) []byte {
 }
 
 // Append appends the frame of r to b.
-func (r *Result) Append(b []byte) []byte {
+func (r *Result) Append(b []byte) []byte { return append(r.AppendHead(b), r.Body...) }
+
+// AppendHead is like Append, but stops before the body.
+func (r *Result) AppendHead(b []byte) []byte {
 	b = appendFixed(b, r.Number, 3+len(r.Fields), len(r.Body))
-	b = strconv.AppendInt(b, int64(r.Status), 10)
-	return append(append(b, r.Fields...), r.Body...)
+	return append(strconv.AppendInt(b, int64(r.Status), 10), r.Fields...)
 }
 
 func appendFixed(b []byte, number uint64, head, body int) []byte {

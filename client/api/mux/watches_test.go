@@ -45,21 +45,29 @@ func TestWindowOpensOnDistantLink(t *testing.T) {
 	})
 }
 
-func TestWindowStaysSmallOnThinLink(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const perSecond = 150_000
-		f, deliver := fedFeed(time.Millisecond)
-		for range 100 {
-			time.Sleep(time.Duration(room(f)) * time.Second / perSecond)
-			for _, piece := range []int{room(f) / 4, room(f) - room(f)/4} { // in a burst
-				deliver(piece)
-				_, _ = f.Next()
+func TestWindowNarrowsOnThinLink(t *testing.T) {
+	for _, perSecond := range []int{1000, 150_000} {
+		synctest.Test(t, func(t *testing.T) {
+			f, deliver := fedFeed(40 * time.Millisecond)
+			for burst := range 100 {
+				time.Sleep(time.Duration(room(f)) * time.Second / time.Duration(perSecond))
+				for _, piece := range []int{room(f) / 4, room(f) - room(f)/4} {
+					deliver(piece)
+					_, _ = f.Next()
+				}
+				least, most := minWindow*7/8, max(minWindow, perSecond/8)
+				if burst < 2 { // TCP may only be starting
+					least = Window / 2
+				}
+				if burst < 20 {
+					most = Window
+				}
+				if room(f) < least || room(f) > most {
+					t.Fatalf("after %d bursts at %d B/s, there is room for %d bytes; want %d to %d", burst+1, perSecond, room(f), least, most)
+				}
 			}
-			if room(f) <= 0 || room(f) > perSecond/3 {
-				t.Fatalf("there is room for %d bytes, want some, and less than a third of a second's", room(f))
-			}
-		}
-	})
+		})
+	}
 }
 
 // A pause between events narrows no window. A slow link narrows that of the stream, and a slow reader that of its watch.
