@@ -175,15 +175,27 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 		return err
 	}
 	w.client.join(e, &e.watches, watchSilence)
-	defer e.watches.leave()
+	defer func() {
+		if e.watches.leave(); w.served {
+			w.giveUp.Reset(w.client.watchTimeout)
+		}
+	}()
+	if err = w.receive(e, events); !errors.Is(err, errHeavy) {
+		return err
+	}
+	if events, err = w.client.openLone(ctx, e, w.request()); err != nil {
+		return err
+	}
+	return w.receive(e, events)
+}
+
+// receive delivers the events of one source, and closes it.
+func (w *watch) receive(e *endpoint, events eventSource) error {
 	defer events.Close()
 	messages := messages{from: events}
 	defer func() {
 		if len(w.position) > 0 {
 			w.query.Set(paramSince, string(w.position))
-		}
-		if w.served {
-			w.giveUp.Reset(w.client.watchTimeout)
 		}
 	}()
 	for {

@@ -401,19 +401,23 @@ func (s *sharedWatches) reportProgress() {
 	}
 }
 
-// finish ends a watch that has begun, unless it has ended already, and tells the client why. In the middle
-// of an event it cannot, and the client finds out when it resumes.
+// finish ends a watch that has begun, unless it has ended already, and tells the client why.
 func (s *sharedWatches) finish(w *sharedWatch, why error) {
 	if s.all[w.number] != w {
 		return
 	}
-	if errors.Is(why, os.ErrDeadlineExceeded) {
+	last := &mux.Result{Status: http.StatusOK}
+	switch {
+	case errors.Is(why, os.ErrDeadlineExceeded):
 		w.logNotReading()
-	} else {
+	case len(w.held) > 0: // it may be in the middle of an event
+		last = problemResult(s.h.watchFailure(why))
+	default:
 		w.fail(why)
 	}
 	s.remove(w)
-	s.send(&mux.Result{Number: w.number, Status: http.StatusOK})
+	last.Number = w.number
+	s.send(last)
 }
 
 func problemResult(f *failure) *mux.Result {

@@ -389,6 +389,16 @@ func TestLargeEventCrossesSlowLink(t *testing.T) {
 	})
 }
 
+func TestWatchEndsWithinEvent(t *testing.T) {
+	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
+		r := s.openHeld(t)
+		r.send(2, "DELETE /watch", "")
+		r.want(2, 200, "")
+		s.handler.EndStreams()
+		r.want(1, 503, "resume at another node")
+	})
+}
+
 func TestStreamWithoutRoomEnds(t *testing.T) {
 	serveBubble(t, testOptions{}, func(t *testing.T, s *watched) {
 		r := s.openHeld(t)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -17,7 +19,9 @@ import (
 
 	"github.com/forkbikash/keyval/client"
 	"github.com/forkbikash/keyval/client/api"
+	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command"
+	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // These tests run the Go client's watches against the handler.
@@ -356,6 +360,68 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 	})
 }
 
+// Heavy watches resume on connections of their own, without a gap, except for one and those beyond the limit.
+func TestHeavyClientWatchesLeaveStream(t *testing.T) {
+	for _, tc := range []struct {
+		name          string
+		watches, puts int
+		gap           time.Duration
+		conns         int
+	}{
+		{"little", 10, 35, 0, fewConns},
+		{"slowly", 10, 50, 200 * time.Millisecond, fewConns},
+		{"heavy", 10, 50, 0, 10},
+		{"too many", 70, 45, 0, 65},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+				w.start(tc.watches, nil)
+				w.inFront(s, func(http.ResponseWriter, *http.Request) { t.Error("a watch has opened another stream") })
+				for range tc.puts {
+					s.putLarge(t, 1)
+					time.Sleep(tc.gap)
+				}
+				w.wantSeen(time.Second, uint64(tc.puts), tc.watches)
+				s.wantWatches(t, tc.watches)
+				if w.wantConns(tc.conns); len(w.conns) < tc.conns {
+					t.Errorf("the client has %d connections, want %d", len(w.conns), tc.conns)
+				}
+			})
+		})
+	}
+}
+
+// Neither the only heavy watch nor one in the middle of an event gains by connecting again.
+func TestHeavyClientWatchStays(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		w.start(10, nil)
+		w.front.Store(new(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a watch has reconnected") })))
+		value := bytes.Repeat([]byte("v"), 1<<20)
+		for range 5 {
+			s.Apply(t, command.Write(command.Put([]byte("many"), value)))
+		}
+		s.Apply(t, command.Configure(&commandpb.Settings{MaxValueBytes: new(uint64(8 << 20))}))
+		s.Apply(t, command.Write(command.Put([]byte("one"), bytes.Repeat(value, 6))))
+		ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+		defer cancel()
+		read := func(key string, events int) {
+			for _, err := range w.client.Watch(ctx, client.Key(key), client.AfterRevision(0)) {
+				if events--; err != nil {
+					t.Errorf("watch of %s: %v", key, err)
+				} else if events == 0 {
+					break
+				}
+			}
+		}
+		read("many", 5)
+		read("many", 5) // the first one has ended
+		var both sync.WaitGroup
+		both.Go(func() { read("one", 1) })
+		both.Go(func() { read("one", 1) })
+		both.Wait()
+	})
+}
+
 // A whole window takes longer to cross this link than a write may take.
 func TestLargeEventCrossesVeryThinLink(t *testing.T) {
 	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
@@ -374,6 +440,39 @@ func TestLargeEventCrossesVeryThinLink(t *testing.T) {
 		s.putLarge(t, 1)
 		w.wantSeen(time.Minute, 1, 1)
 		w.rate.Store(0)
+	})
+}
+
+// A watch that the node ends in the middle of an event gets the reason, like one with a connection of its own.
+func TestClientWatchEndsWithinEvent(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		const reason = "the token was revoked"
+		w.inFront(s, func(rw http.ResponseWriter, r *http.Request) {
+			rw.Header().Set("Content-Type", mux.Type)
+			control := http.NewResponseController(rw)
+			_ = control.EnableFullDuplex()
+			for in := bufio.NewReader(r.Body); control.Flush() == nil; {
+				o, err := mux.ReadOperation(in, maxHeaderBytes)
+				if err != nil {
+					return
+				}
+				last := &mux.Result{Status: http.StatusOK}
+				if o.Method == http.MethodGet {
+					_, _ = rw.Write((&mux.Result{Number: o.Number, Status: http.StatusPartialContent, Body: []byte("id: 1\nevent: put\ndata: {")}).Append(nil))
+					last = problemResult(&failure{status: http.StatusUnauthorized, code: api.CodeUnauthorized, detail: reason})
+				}
+				last.Number = o.Number
+				_, _ = rw.Write(last.Append(nil))
+			}
+		})
+		w.start(fewConns-1, nil)
+		ctx, cancel := context.WithTimeout(w.ctx, time.Second)
+		defer cancel()
+		for _, err := range w.client.Watch(ctx, client.Key("a"), client.AfterRevision(0)) {
+			if !errors.Is(err, client.ErrUnauthorized) || !strings.Contains(err.Error(), reason) {
+				t.Errorf("got %v, want %q", err, reason)
+			}
+		}
 	})
 }
 

@@ -168,7 +168,7 @@ func (f *Feed) wait() error {
 }
 
 // Next returns the next piece of the watch's event stream, which is valid until the next call, or io.EOF after
-// the last. If the node has refused the watch, the error is a [*RefusedError].
+// the last. If the node has refused or interrupted the watch, the error is a [*RefusedError].
 func (f *Feed) Next() ([]byte, error) {
 	f.lent.Release()
 	f.c.mu.Lock()

@@ -48,10 +48,11 @@ func TestWindowOpensOnDistantLink(t *testing.T) {
 func TestWindowNarrowsOnThinLink(t *testing.T) {
 	for _, perSecond := range []int{1000, 150_000} {
 		synctest.Test(t, func(t *testing.T) {
+			const piece = 2000
 			f, deliver := fedFeed(40 * time.Millisecond)
 			for burst := range 100 {
-				time.Sleep(time.Duration(room(f)) * time.Second / time.Duration(perSecond))
-				for _, piece := range []int{room(f) / 4, room(f) - room(f)/4} {
+				time.Sleep(2 * piece * time.Second / time.Duration(perSecond))
+				for range 2 {
 					deliver(piece)
 					_, _ = f.Next()
 				}
@@ -68,6 +69,24 @@ func TestWindowNarrowsOnThinLink(t *testing.T) {
 			}
 		})
 	}
+}
+
+// On a busy machine, a grant takes much longer than the first ping did.
+func TestWindowOpensWhenGrantsAreLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, deliver := fedFeed(0)
+		for range 20 {
+			time.Sleep(200 * time.Millisecond)
+			piece := room(f) / 8
+			for range 8 {
+				deliver(piece)
+				_, _ = f.Next()
+			}
+		}
+		if room(f) < maxWindow/2 {
+			t.Errorf("there is room for %d bytes, want at least %d", room(f), maxWindow/2)
+		}
+	})
 }
 
 // A pause between events narrows no window. A slow link narrows that of the stream, and a slow reader that of its watch.

@@ -29,11 +29,12 @@ type window struct {
 func (w *window) size() int { return Window + w.extra }
 
 // measure adds n bytes to the rate that the window follows. They come in bursts, so a measurement must span the
-// gap between two, or more than a window. The window narrows only if they were held up, because a pause between
-// events says nothing about the link or the reader. It narrows in steps, because TCP starts slowly on any link.
+// gap between two, unless one takes half the window: then the window is the limit. It narrows only if they were held
+// up, because a pause between events says nothing about the link or the reader. It narrows in steps, because TCP
+// starts slowly on any link.
 func (w *window) measure(n int, heldUp bool, roundTrip time.Duration) {
 	w.bytes += n
-	if took, period := time.Since(w.since), 2*roundTrip+windowSlack; took >= period/4 || w.bytes > w.size() {
+	if took, period := time.Since(w.since), 2*roundTrip+windowSlack; took >= period/4 || w.bytes > w.size()/2 {
 		wanted, least := float64(w.bytes)*float64(period)/float64(max(took, period/4)), w.size()
 		if heldUp {
 			least = max(least-least/8, minWindow)
