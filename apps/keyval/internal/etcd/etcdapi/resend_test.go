@@ -136,8 +136,10 @@ func TestDelayedWritesKeepTheirOrder(t *testing.T) {
 					time.Sleep(time.Millisecond)
 				}
 				writing.Wait()
-				if got := ended[count-1].Sub(ended[0]); got > 4*slowWrite {
-					t.Errorf("the last write ended %v after the first, want a few syncs of %v", got, slowWrite)
+				// The time says less: in virtual time, a new leader may wait a heartbeat to confirm that it leads.
+				together := func(a, b time.Time) bool { return a.Sub(b).Abs() < slowWrite/2 }
+				if got := len(slices.CompactFunc(ended[:], together)); got > 6 {
+					t.Errorf("the writes ended in %d groups, want a few syncs", got)
 				}
 				time.Sleep(time.Second)
 				events, _, err := n.Events(fsm.Single("k"), fsm.Position{Revision: before}, 2*count)
