@@ -415,6 +415,7 @@ func TestHeavyClientWatchStays(t *testing.T) {
 		}
 		read("many", 5)
 		read("many", 5) // the first one has ended
+		w.rate.Store(1e7) // so that they overlap
 		var both sync.WaitGroup
 		both.Go(func() { read("one", 1) })
 		both.Go(func() { read("one", 1) })
