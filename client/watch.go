@@ -267,6 +267,7 @@ type messages struct {
 	from   eventSource
 	unread []byte        // of the current piece
 	joined pooled.Buffer // the last line that spanned pieces
+	likely int           // the length of the next such line
 	last   message
 }
 
@@ -308,6 +309,9 @@ func (ms *messages) line() ([]byte, error) {
 	ms.last.id, ms.last.data = bytes.Clone(ms.last.id), bytes.Clone(ms.last.data)
 	ms.joined.Release()
 	for !whole {
+		if len(line) > 0 { // an idle watch holds no memory
+			ms.joined.Grow(ms.likely - len(ms.joined.Bytes()))
+		}
 		if ms.joined.Append(line); len(ms.joined.Bytes()) > maxResponse {
 			return nil, bufio.ErrTooLong
 		}
@@ -322,6 +326,7 @@ func (ms *messages) line() ([]byte, error) {
 	if len(ms.joined.Bytes()) > 0 {
 		ms.joined.Append(line)
 		line = ms.joined.Bytes()
+		ms.likely = len(line)
 	}
 	return bytes.TrimSuffix(line, []byte("\r")), nil
 }

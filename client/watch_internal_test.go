@@ -41,3 +41,21 @@ func TestMessagesSpanPieces(t *testing.T) {
 		}
 	}
 }
+
+// After one long line, the next needs no copies to grow, but a watch that waits holds no memory.
+func TestMessagesExpectLongLines(t *testing.T) {
+	const size = 100_000
+	long := "event: put\ndata: " + strings.Repeat("v", size) + "\n\n"
+	for rest, reserves := range map[string]bool{"": false, "event: put\ndata: v": true} {
+		source := &pieces{long, make([]byte, 1000)}
+		ms := messages{from: source}
+		if _, err := ms.next(); err != nil {
+			t.Fatal(err)
+		}
+		source.text = rest
+		_, _ = ms.next() // it is truncated
+		if got := cap(ms.joined.Bytes()); got >= size != reserves {
+			t.Errorf("after %q, it holds %d bytes; want room for a long line: %v", rest, got, reserves)
+		}
+	}
+}

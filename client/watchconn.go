@@ -303,7 +303,7 @@ func (c *Client) openLone(ctx context.Context, e *endpoint, r *call) (eventSourc
 }
 
 // The buffer of a lone watch starts small, and doubles whenever a read fills it.
-const minWatchBuffer, maxWatchBuffer = 512, 32 << 10
+const minWatchBuffer, maxWatchBuffer = 512, 256 << 10
 
 func (w *loneWatch) Next() ([]byte, error) {
 	if size := cap(w.buffer); len(w.buffer) == size && size < maxWatchBuffer {

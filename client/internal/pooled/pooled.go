@@ -21,14 +21,10 @@ func (b *Buffer) Bytes() []byte {
 	return *b.bytes
 }
 
-// Extend adds n bytes with unspecified contents, and returns them.
-func (b *Buffer) Extend(n int) []byte {
-	if n == 0 {
-		return nil
-	}
+// Grow makes room for n more bytes.
+func (b *Buffer) Grow(n int) {
 	old := b.Bytes()
-	size := len(old) + n
-	if size > cap(old) {
+	if size := len(old) + n; size > cap(old) {
 		class := bits.Len(uint(size - 1))
 		larger, ok := pools[class].Get().(*[]byte)
 		if !ok {
@@ -38,8 +34,17 @@ func (b *Buffer) Extend(n int) []byte {
 		b.Release()
 		b.bytes = larger
 	}
-	*b.bytes = (*b.bytes)[:size]
-	return (*b.bytes)[len(old):]
+}
+
+// Extend adds n bytes with unspecified contents, and returns them.
+func (b *Buffer) Extend(n int) []byte {
+	if n == 0 {
+		return nil
+	}
+	b.Grow(n)
+	old := len(*b.bytes)
+	*b.bytes = (*b.bytes)[:old+n]
+	return (*b.bytes)[old:]
 }
 
 // Append adds p.
