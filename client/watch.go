@@ -180,9 +180,16 @@ func (w *watch) follow(ctx context.Context, e *endpoint, r *call) error {
 			w.giveUp.Reset(w.client.watchTimeout)
 		}
 	}()
-	if err = w.receive(e, events); !errors.Is(err, errHeavy) {
+	err = w.receive(e, events)
+	behind, is := errors.AsType[farBehindError](err)
+	if !is {
 		return err
 	}
+	if behind.sent > w.request().minRevision { // its own position may be compacted, if its keys were quiet
+		AfterRevision(behind.sent)(w.query)
+		w.position = nil
+	}
+	e.sharing.addLone(1)
 	if events, err = w.client.openLone(ctx, e, w.request()); err != nil {
 		return err
 	}

@@ -1,8 +1,6 @@
 package client
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,18 +15,11 @@ import (
 
 // The first few watches at an endpoint get a connection each, with GET /watch. The others share one stream,
 // POST /watch, unless an older node or a proxy refuses or delays that. Calls have a stream of their own, so that events
-// never delay them.
-//
-// One connection carries less than many, above all on a busy machine, and a watch that falls behind loses its history.
-// So the stream keeps only one heavy watch, and the others resume on connections of their own.
+// never delay them. A watch that falls far behind on the stream resumes with GET /watch.
 
 const (
-	// loneWatches is how many watches of an endpoint do not share a stream, and maxLoneWatches how many with the heavy ones.
-	loneWatches, maxLoneWatches = 4, 64
-
-	// A watch is heavy once it has received heavyBytes within heavyPeriod.
-	heavyBytes  = 4 << 20
-	heavyPeriod = 4 * time.Second
+	// maxLoneWatches is how many watches of an endpoint start without a stream.
+	maxLoneWatches = 4
 
 	// longestSilence is how long a watch may be silent. A node sends a progress event every 15 seconds.
 	longestSilence = 45 * time.Second
@@ -53,7 +44,7 @@ func (c *Client) openWatch(ctx context.Context, e *endpoint, r *call) (eventSour
 		if err == nil {
 			return events, nil
 		}
-		if e.sharing.leave(s, nil); !errors.Is(err, mux.ErrNoStreams) {
+		if e.sharing.leave(s); !errors.Is(err, mux.ErrNoStreams) {
 			return nil, err
 		}
 		e.sharing.addLone(1)
@@ -76,7 +67,6 @@ type watchStream struct {
 
 	// Guarded by the lock of watchSharing.
 	users   int
-	heavy   *sharedWatch // the one that stays; may be nil
 	watches *mux.Watches
 	err     error
 }
@@ -88,7 +78,7 @@ func (c *Client) joinWatchStream(e *endpoint) *watchStream {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if s := sh.stream; s == nil || s.err != nil || s.watches != nil && s.watches.Ended() {
-		if sh.refused || sh.lone < loneWatches {
+		if sh.refused || sh.lone < maxLoneWatches {
 			sh.lone++
 			return nil
 		}
@@ -100,13 +90,9 @@ func (c *Client) joinWatchStream(e *endpoint) *watchStream {
 	return sh.stream
 }
 
-// leave removes a user of s. Its watch is nil if that did not start.
-func (sh *watchSharing) leave(s *watchStream, w *sharedWatch) {
+func (sh *watchSharing) leave(s *watchStream) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if s.heavy == w {
-		s.heavy = nil
-	}
 	if s.users--; s.users > 0 {
 		return
 	}
@@ -190,12 +176,9 @@ func (c *Client) dialWatches(ctx context.Context, e *endpoint) (*mux.Watches, er
 
 // sharedWatch is a watch on a stream.
 type sharedWatch struct {
-	feed   *mux.Feed
+	*mux.Feed
 	at     *endpoint
 	stream *watchStream
-	bytes  int       // received
-	since  time.Time // since then
-	heavy  bool      // and between two events
 }
 
 // openShared returns [mux.ErrNoStreams] if the watch needs a connection of its own.
@@ -222,7 +205,7 @@ func (c *Client) openShared(ctx context.Context, e *endpoint, s *watchStream, r 
 	}
 	e.answered()
 	r.state.observe(cluster, r.minRevision)
-	return &sharedWatch{feed: feed, at: e, stream: s}, nil
+	return &sharedWatch{feed, e, s}, nil
 }
 
 // sharedWatchError converts the error of a watch that was not accepted.
@@ -237,40 +220,28 @@ func sharedWatchError(e *endpoint, r *call, cluster string, err error) error {
 	return responseError(e, refused.Status, header, refused.Body)
 }
 
-// errHeavy means that a shared watch was counted as a lone one, and must resume with [Client.openLone].
-var errHeavy = errors.New("keyval: the watch needs a connection of its own")
-
-func (w *sharedWatch) Next() ([]byte, error) {
-	if w.heavy && w.makeLone() {
-		return nil, errHeavy
-	}
-	piece, err := w.feed.Next()
-	if refused, is := errors.AsType[*mux.RefusedError](err); is {
-		return nil, responseError(w.at, refused.Status, refused.Fields.Header(), refused.Body)
-	}
-	if time.Since(w.since) > heavyPeriod {
-		w.bytes, w.since = 0, time.Now()
-	}
-	w.bytes += len(piece)
-	w.heavy = w.bytes >= heavyBytes && bytes.HasSuffix(piece, []byte("\n\n"))
-	return piece, err
+// farBehindError means that the node wants a shared watch to resume on a connection of its own.
+type farBehindError struct {
+	sent uint64 // the watch has got all changes up to this revision, and perhaps more
 }
 
-// makeLone counts a heavy watch as a lone one, or reports that it must stay.
-func (w *sharedWatch) makeLone() bool {
-	sh, s := &w.at.sharing, w.stream
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if s.heavy = cmp.Or(s.heavy, w); s.heavy == w || sh.lone >= maxLoneWatches {
-		return false
+func (farBehindError) Error() string { return "keyval: the watch has fallen behind on its stream" }
+
+func (w *sharedWatch) Next() ([]byte, error) {
+	piece, err := w.Feed.Next()
+	last, is := errors.AsType[*mux.RefusedError](err)
+	switch {
+	case !is:
+		return piece, err
+	case last.Status == http.StatusSeeOther:
+		return nil, farBehindError{revisionIn(last.Fields.Header())}
 	}
-	sh.lone++
-	return true
+	return nil, responseError(w.at, last.Status, last.Fields.Header(), last.Body)
 }
 
 func (w *sharedWatch) Close() {
-	w.feed.Close()
-	w.at.sharing.leave(w.stream, w)
+	w.Feed.Close()
+	w.at.sharing.leave(w.stream)
 }
 
 // loneWatch is a watch with a connection of its own.

@@ -78,6 +78,7 @@ type sharedWatch struct {
 	number       uint64
 	room         int64     // bytes that it may send, if the stream may too
 	held         [][]byte  // the rest of a chunk, which waits for room
+	heldAfter    uint64    // the revision after which that chunk begins
 	waiting      time.Time // since when it has more to send and no room; otherwise zero
 	stop         func()    // cancels its start, or ends its supervision
 }
@@ -179,7 +180,7 @@ func (s *sharedWatches) loop() {
 		case <-more:
 			w := s.behind[0]
 			if s.behind[0], s.behind = nil, s.behind[1:]; s.all[w.number] == w {
-				s.deliver(w)
+				s.catchUp(w)
 			}
 		case <-tick.C:
 			s.reportProgress()
@@ -319,6 +320,7 @@ func (s *sharedWatches) begin(w *sharedWatch, events *watchStream) {
 	}
 	w.watchStream, s.of[events.watch] = events, w
 	w.stop = w.supervise(func(why error) { go s.do(func() { s.finish(w, why) }) })
+	w.heldAfter = wholeRevision(w.watch.At())
 	if err := w.begin(); err != nil {
 		s.finish(w, err)
 		return
@@ -326,11 +328,27 @@ func (s *sharedWatches) begin(w *sharedWatch, events *watchStream) {
 	s.schedule(w)
 }
 
+// catchUp serves a watch that has more to send. One goroutine and one connection carry less than many, so a watch
+// that may lose its history is told to get its own.
+func (s *sharedWatches) catchUp(w *sharedWatch) {
+	sent := wholeRevision(w.watch.At())
+	if len(w.held) > 0 {
+		sent = w.heldAfter
+	}
+	if !w.watch.NearCompaction(sent) {
+		s.deliver(w)
+		return
+	}
+	s.remove(w)
+	s.send(&mux.Result{Number: w.number, Status: http.StatusSeeOther, Fields: mux.Fields(nil).With(headerRevision, strconv.FormatUint(sent, 10))})
+}
+
 // deliver sends up to a chunk of a watch, if it has more and the client has room.
 func (s *sharedWatches) deliver(w *sharedWatch) {
 	if len(w.held) > 0 {
 		w.release()
 	} else if w.watch.Behind() && w.room > 0 {
+		w.heldAfter = wholeRevision(w.watch.At())
 		at, _, err := w.Changes(w.watch.At())
 		if err == nil {
 			err = w.watch.Advance(at)

@@ -481,12 +481,16 @@ func (s *watchStream) checkAccess() error { return s.from.Check(service.ToRead(s
 
 // progress sends the stream's position.
 func (s *watchStream) progress(at fsm.Position) error {
-	seen := at.Revision
-	if at.N > 0 {
-		seen--
-	}
-	data, _ := json.Marshal(api.Progress{Revision: seen, ClusterID: s.h.clusterID}) // it always marshals
+	data, _ := json.Marshal(api.Progress{Revision: wholeRevision(at), ClusterID: s.h.clusterID}) // it always marshals
 	return s.send(appendMessage(nil, formatPosition(at), api.EventProgress, data))
+}
+
+// wholeRevision returns the last revision whose changes are all before p.
+func wholeRevision(p fsm.Position) uint64 {
+	if p.N > 0 {
+		return p.Revision - 1
+	}
+	return p.Revision
 }
 
 // awaitDisconnect calls leave once the client has disconnected. Call it after reading EOF.

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,7 +22,6 @@ import (
 	"github.com/forkbikash/keyval/client/api"
 	"github.com/forkbikash/keyval/client/api/mux"
 	"github.com/forkbikash/keyval/core/command"
-	"github.com/forkbikash/keyval/core/command/commandpb"
 )
 
 // These tests run the Go client's watches against the handler.
@@ -360,67 +360,80 @@ func TestLargeEventDelaysNoSmallOne(t *testing.T) {
 	})
 }
 
-// Heavy watches resume on connections of their own, without a gap, except for one and those beyond the limit.
-func TestHeavyClientWatchesLeaveStream(t *testing.T) {
-	for _, tc := range []struct {
-		name          string
-		watches, puts int
-		gap           time.Duration
-		conns         int
+// countRequests counts the client's requests from now on.
+func (w *watchers) countRequests(s *watched) *atomic.Int32 {
+	n := new(atomic.Int32)
+	w.front.Store(new(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		n.Add(1)
+		s.handler.ServeHTTP(rw, r)
+	})))
+	return n
+}
+
+// A stream that cannot keep up loses no watch that a connection of its own would carry.
+func TestFarBehindWatchesLeaveStream(t *testing.T) {
+	for name, tc := range map[string]struct {
+		watches int
+		history uint64
+		resumed int32
 	}{
-		{"little", 10, 35, 0, fewConns},
-		{"slowly", 10, 50, 200 * time.Millisecond, fewConns},
-		{"heavy", 10, 50, 0, 10},
-		{"too many", 70, 45, 0, 65},
+		"behind":                        {10, 1000, 0},
+		"far behind":                    {10, 20, 6},
+		"far behind in the first event": {40, 20, 36},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+				s.SetHistoryRevisions(t, tc.history)
 				w.start(tc.watches, nil)
-				w.inFront(s, func(http.ResponseWriter, *http.Request) { t.Error("a watch has opened another stream") })
-				for range tc.puts {
+				w.rate.Store(1e6)
+				requests := w.countRequests(s)
+				for range 40 {
 					s.putLarge(t, 1)
-					time.Sleep(tc.gap)
+					time.Sleep(150 * time.Millisecond)
 				}
-				w.wantSeen(time.Second, uint64(tc.puts), tc.watches)
-				s.wantWatches(t, tc.watches)
-				if w.wantConns(tc.conns); len(w.conns) < tc.conns {
-					t.Errorf("the client has %d connections, want %d", len(w.conns), tc.conns)
+				w.wantSeen(30*time.Second, 40, tc.watches)
+				if s.wantWatches(t, tc.watches); requests.Load() != tc.resumed {
+					t.Errorf("%d watches have resumed, want %d", requests.Load(), tc.resumed)
 				}
 			})
 		})
 	}
 }
 
-// Neither the only heavy watch nor one in the middle of an event gains by connecting again.
-func TestHeavyClientWatchStays(t *testing.T) {
-	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
-		w.start(10, nil)
-		w.front.Store(new(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a watch has reconnected") })))
-		value := bytes.Repeat([]byte("v"), 1<<20)
-		for range 5 {
-			s.Apply(t, command.Write(command.Put([]byte("many"), value)))
-		}
-		s.Apply(t, command.Configure(&commandpb.Settings{MaxValueBytes: new(uint64(8 << 20))}))
-		s.Apply(t, command.Write(command.Put([]byte("one"), bytes.Repeat(value, 6))))
-		ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
-		defer cancel()
-		read := func(key string, events int) {
-			for _, err := range w.client.Watch(ctx, client.Key(key), client.AfterRevision(0)) {
-				if events--; err != nil {
-					t.Errorf("watch of %s: %v", key, err)
-				} else if events == 0 {
-					break
+// While a watch receives a large event, other keys push its last position out of the history, and then the event too.
+func TestQuietWatchLeavesStream(t *testing.T) {
+	for others, resumed := range map[int]int32{5: 0, 12: 1, 30: 0} {
+		watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+			s.SetHistoryRevisions(t, 20)
+			w.start(fewConns-1, nil)
+			var got []string
+			ctx, cancel := context.WithTimeout(w.ctx, 10*time.Second)
+			defer cancel()
+			var watching sync.WaitGroup
+			watching.Go(func() {
+				for e, err := range w.client.Watch(ctx, client.Key("quiet"), client.AfterRevision(0)) {
+					if ctx.Err() == nil {
+						got = append(got, fmt.Sprint(e.ModRevision, err))
+					}
 				}
+			})
+			synctest.Wait()
+			requests := w.countRequests(s)
+			for range 50 {
+				s.Put(t, "b")
+				synctest.Wait()
 			}
-		}
-		read("many", 5)
-		read("many", 5) // the first one has ended
-		w.rate.Store(1e7) // so that they overlap
-		var both sync.WaitGroup
-		both.Go(func() { read("one", 1) })
-		both.Go(func() { read("one", 1) })
-		both.Wait()
-	})
+			w.rate.Store(1e6)
+			s.Apply(t, command.Write(command.Put([]byte("quiet"), bytes.Repeat([]byte("v"), 1<<20))))
+			time.Sleep(100 * time.Millisecond)
+			for range others {
+				s.Put(t, "b")
+			}
+			if watching.Wait(); !slices.Equal(got, []string{"51 <nil>"}) || requests.Load() != resumed {
+				t.Errorf("after %d other writes: got %q with %d requests, want revision 51 with %d", others, got, requests.Load(), resumed)
+			}
+		})
+	}
 }
 
 // A whole window takes longer to cross this link than a write may take.

@@ -37,6 +37,12 @@ type Delivery interface {
 // At returns the position of the watch. Everything before it was delivered.
 func (w *Watch) At() fsm.Position { return w.at }
 
+// NearCompaction reports whether w is behind by at least half of what the history can hold, while a new
+// watch could still start after the given revision.
+func (w *Watch) NearCompaction(resume uint64) bool {
+	return w.hub.nearCompaction(w.at.Revision) && !discarded(w.hub.feed, resume+1)
+}
+
 // SkipTo moves the watch to a later position, for a client that received the earlier changes without
 // [Watch.Follow].
 func (w *Watch) SkipTo(at fsm.Position) { w.reach(at) }
