@@ -375,11 +375,11 @@ func TestFarBehindWatchesLeaveStream(t *testing.T) {
 	for name, tc := range map[string]struct {
 		watches int
 		history uint64
-		resumed int32
+		leave   bool
 	}{
-		"behind":                        {10, 1000, 0},
-		"far behind":                    {10, 20, 6},
-		"far behind in the first event": {40, 20, 36},
+		"behind":                        {10, 1000, false},
+		"far behind":                    {10, 20, true},
+		"far behind in the first event": {40, 20, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
@@ -392,17 +392,29 @@ func TestFarBehindWatchesLeaveStream(t *testing.T) {
 					time.Sleep(150 * time.Millisecond)
 				}
 				w.wantSeen(30*time.Second, 40, tc.watches)
-				if s.wantWatches(t, tc.watches); requests.Load() != tc.resumed {
-					t.Errorf("%d watches have resumed, want %d", requests.Load(), tc.resumed)
+				if s.wantWatches(t, tc.watches); requests.Load() > 0 != tc.leave {
+					t.Errorf("%d watches have resumed; want some: %v", requests.Load(), tc.leave)
 				}
 			})
 		})
 	}
 }
 
-// While a watch receives a large event, other keys push its last position out of the history, and then the event too.
+// Other keys push a watch's last position out of the history. More of them follow while it receives a large event.
 func TestQuietWatchLeavesStream(t *testing.T) {
-	for others, resumed := range map[int]int32{5: 0, 12: 1, 30: 0} {
+	for _, tc := range []struct {
+		with    string // the key that is written with the large one
+		next    string // and after it
+		others  int
+		resumed int32
+		want    []string
+	}{
+		{"r", "b", 12, 0, []string{"51 <nil>"}}, // it needs no history
+		{"quiet2", "b", 12, 1, []string{"51 <nil>", "51 <nil>"}},
+		{"r", "quiet", 5, 0, []string{"51 <nil>", "52 <nil>"}},
+		{"r", "quiet", 12, 1, []string{"51 <nil>", "52 <nil>"}},
+		{"r", "quiet", 19, 0, []string{"51 <nil>", "52 <nil>"}}, // only the stream still has the large one
+	} {
 		watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
 			s.SetHistoryRevisions(t, 20)
 			w.start(fewConns-1, nil)
@@ -411,7 +423,7 @@ func TestQuietWatchLeavesStream(t *testing.T) {
 			defer cancel()
 			var watching sync.WaitGroup
 			watching.Go(func() {
-				for e, err := range w.client.Watch(ctx, client.Key("quiet"), client.AfterRevision(0)) {
+				for e, err := range w.client.Watch(ctx, client.Prefix("quiet"), client.AfterRevision(0)) {
 					if ctx.Err() == nil {
 						got = append(got, fmt.Sprint(e.ModRevision, err))
 					}
@@ -424,13 +436,14 @@ func TestQuietWatchLeavesStream(t *testing.T) {
 				synctest.Wait()
 			}
 			w.rate.Store(1e6)
-			s.Apply(t, command.Write(command.Put([]byte("quiet"), bytes.Repeat([]byte("v"), 1<<20))))
+			s.Apply(t, command.Write(command.Put([]byte("quiet"), bytes.Repeat([]byte("v"), 1<<20)), command.Put([]byte(tc.with), nil)))
 			time.Sleep(100 * time.Millisecond)
-			for range others {
+			s.Put(t, tc.next)
+			for range tc.others {
 				s.Put(t, "b")
 			}
-			if watching.Wait(); !slices.Equal(got, []string{"51 <nil>"}) || requests.Load() != resumed {
-				t.Errorf("after %d other writes: got %q with %d requests, want revision 51 with %d", others, got, requests.Load(), resumed)
+			if watching.Wait(); !slices.Equal(got, tc.want) || requests.Load() != tc.resumed {
+				t.Errorf("%+v: got %q with %d requests", tc, got, requests.Load())
 			}
 		})
 	}

@@ -40,7 +40,11 @@ func (w *Watch) At() fsm.Position { return w.at }
 // NearCompaction reports whether w is behind by at least half of what the history can hold, while a new
 // watch could still start after the given revision.
 func (w *Watch) NearCompaction(resume uint64) bool {
-	return w.hub.nearCompaction(w.at.Revision) && !discarded(w.hub.feed, resume+1)
+	needs := w.at.Revision
+	if !w.Behind() {
+		needs = max(needs, w.hub.quietUntil(w.next))
+	}
+	return w.hub.nearCompaction(needs) && !discarded(w.hub.feed, resume+1)
 }
 
 // SkipTo moves the watch to a later position, for a client that received the earlier changes without
