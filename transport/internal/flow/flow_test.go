@@ -174,6 +174,25 @@ func TestRouteChangeSparesNearMembers(t *testing.T) {
 	})
 }
 
+// On a busy machine, reports are late for a round trip or two. A fast path is then used fully again at once.
+func TestMeterAfterPauses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, trip = 100_000_000, time.Millisecond
+		m, link := NewMeter(new(Uplink).NewPath()), new(server)
+		for i := range 2 * starvedReports {
+			transfer(t, m, link, firstBytes, rate, trip)
+			m.path.uplink.noteQueue() // for another member
+			for m.path.limit() > minBytes {
+				transfer(t, m, link, 1000, rate, 100*time.Millisecond)
+			}
+			transfer(t, m, link, 2*minBytes, rate, 100*time.Millisecond)
+			if took, _ := transfer(t, m, link, rate/10, rate, trip); took > 200*time.Millisecond {
+				t.Fatalf("after pause %d, it took %v, want little more than 100ms", i, took)
+			}
+		}
+	})
+}
+
 // A transfer to a distant peer causes a longer queue than one to a near peer tolerates.
 func TestDistantMeterLeavesAShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -49,6 +49,10 @@ const (
 	// minQueue is the delay that a transfer may cause on a short path. On a long one, it is half of
 	// the round trip.
 	minQueue = 50 * time.Millisecond
+
+	// A transfer that sends the minimum is starved after that many late reports in a row, which take a
+	// few round trips. Fewer are usual when the process pauses, as it does on a busy machine.
+	starvedReports = 8
 )
 
 // SnapshotTimeout returns how long the receiver of a snapshot may be silent, given how much of it
@@ -79,6 +83,7 @@ type Meter struct {
 	pieces   []piece // not received completely, oldest first
 	inFlight int64
 	base     time.Duration // the delay of a piece on an empty path; 0 if unknown
+	late     int           // see starvedReports
 	wide     time.Time     // when the limit was last cautiousBytes or more
 }
 
@@ -147,7 +152,9 @@ func (m *Meter) adjust(p *piece, delay time.Duration) {
 		m.path.uplink.noteQueue()
 	}
 	queue := max(minQueue, m.base/2)
-	if limit == minBytes && p.inFlight <= minBytes*3/2 && delay > m.base+queue {
+	if limit > minBytes || p.inFlight > minBytes*3/2 || delay <= m.base+queue {
+		m.late = 0
+	} else if m.late++; m.late >= starvedReports {
 		m.path.uplink.noteStarved(delay)
 	}
 	fits, grown := int64(float64(p.inFlight)*float64(m.base+queue)/float64(delay)), 2*p.inFlight
