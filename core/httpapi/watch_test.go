@@ -376,7 +376,7 @@ func TestSlowWatch(t *testing.T) {
 		s.wantRefusal(t, "key=a", 503, api.CodeTooManyWatches)
 		quick.want(progress("0", 0))
 		began := time.Now()
-		for i := range 10 {
+		for i := range 50 {
 			s.Apply(t, command.Write(command.Put([]byte("a"), bytes.Repeat([]byte("v"), 100<<10))))
 			if m, err := quick.next(); err != nil || m.id != fmt.Sprint(i+1) {
 				t.Fatalf("got %s, %v", m.id, err)
@@ -389,14 +389,14 @@ func TestSlowWatch(t *testing.T) {
 			t.Errorf("the slow one is behind, and there is %+v", now)
 		}
 		for range roomTimeout/progressEvery + 2 {
-			quick.want(progress("10", 10))
+			quick.want(progress("50", 50))
 		}
 		if now := s.handler.Activity(); now.Watches != 1 || now.WatchesBehind != 0 {
 			t.Errorf("the quick one goes on alone, and there is %+v", now)
 		}
 		buffered := 0 // a pipe has no buffer
 		if s.shared {
-			buffered = 3 // the client holds 256 KiB, so the last is truncated
+			buffered = 41 // the client holds 4 MiB, so the last is truncated
 		}
 		if rest, _ := io.ReadAll(slow.text); strings.Count(string(rest), "event: put") != buffered || strings.Contains(string(rest), "event: error") {
 			t.Errorf("it was sent %d bytes, want %d events", len(rest), buffered)

@@ -316,16 +316,32 @@ func TestBlockedClientWatch(t *testing.T) {
 		w.start(each, nil)
 		unblock := make(chan struct{})
 		w.start(each, func() { <-unblock })
-		s.putLarge(t, 10)
-		w.wantSeen(time.Second, 10, each)
+		s.putLarge(t, 50)
+		w.wantSeen(time.Second, 50, each)
 		if _, err := w.client.Status(t.Context(), "n1"); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(roomTimeout + progressEvery)
 		s.wantWatches(t, each)
 		close(unblock)
-		w.wantSeen(time.Second, 10, 2*each)
+		w.wantSeen(time.Second, 50, 2*each)
 		w.wantConns(fewConns)
+	})
+}
+
+// A loop may block for megabytes of events, although the history has lost them, as it can on a socket.
+func TestBlockedClientWatchNeedsNoHistory(t *testing.T) {
+	watchersBubble(t, func(t *testing.T, s *watched, w *watchers) {
+		s.SetHistoryRevisions(t, 5)
+		w.start(fewConns-1, nil)
+		unblock := make(chan struct{})
+		w.start(1, func() { <-unblock })
+		for range 30 {
+			s.putLarge(t, 1)
+			time.Sleep(time.Second)
+		}
+		close(unblock)
+		w.wantSeen(time.Second, 30, fewConns)
 	})
 }
 

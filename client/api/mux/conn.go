@@ -72,6 +72,7 @@ type Conn struct {
 	waiting  map[uint64]*waiter
 	feeds    map[uint64]*Feed // nil unless it carries watches
 	window   window           // of those
+	unread   int              // bytes that they hold
 	midEvent bool             // their last piece has ended within an event
 	lastPart time.Time        // when one last did
 	spare    sync.Pool        // of waiters

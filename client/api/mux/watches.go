@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// maxUnread is how much a feed holds for a slow reader.
-	maxUnread = 256 << 10
+	// A feed holds maxUnread for a slow reader, as the buffers of a socket would, so that the reader needs no more
+	// of the node's history. Once all feeds of a stream hold streamUnread, each holds only minUnread.
+	minUnread, maxUnread = 256 << 10, maxWindow
+	streamUnread         = 32 << 20
 
 	// watchBuffer is small, because net/http fills a buffer as long as data keeps coming. That delays grants on a thin link.
 	watchBuffer = 4 << 10
@@ -132,7 +134,7 @@ func (f *Feed) add(r Result, frame pooled.Buffer) {
 	switch r.Status {
 	case http.StatusPartialContent:
 		f.pieces = append(f.pieces, piece{r.Body, frame})
-		f.unread += len(r.Body)
+		f.hold(len(r.Body))
 		f.window.used += len(r.Body)
 		f.grant()
 		f.changed.Signal()
@@ -180,16 +182,26 @@ func (f *Feed) Next() ([]byte, error) {
 	p := f.pieces[0]
 	f.lent, f.pieces[0], f.pieces = p.frame, piece{}, f.pieces[1:]
 	f.window.measure(len(p.text), heldUp, f.c.firstPing)
-	f.unread -= len(p.text)
+	f.hold(-len(p.text))
 	f.grant()
 	return p.text, nil
 }
 
 // grant refills the window, as far as the feed can hold more. The caller must hold c.mu.
 func (f *Feed) grant() {
-	if size := f.window.size(); f.err == nil {
-		f.c.refill(f.number, &f.window, min(size, max(size, maxUnread)-f.unread))
+	size, most := f.window.size(), maxUnread
+	if f.c.unread >= streamUnread {
+		most = max(size, minUnread)
 	}
+	if f.err == nil {
+		f.c.refill(f.number, &f.window, min(size, most-f.unread))
+	}
+}
+
+// hold counts n more bytes as unread. The caller must hold c.mu.
+func (f *Feed) hold(n int) {
+	f.unread += n
+	f.c.unread += n
 }
 
 // Close ends the watch.
@@ -205,5 +217,6 @@ func (f *Feed) cancel(why error) {
 		f.c.post(&Operation{Number: f.number, Method: http.MethodDelete, Target: watchPath})
 	}
 	f.pieces = nil
+	f.hold(-f.unread)
 	f.end(why)
 }

@@ -129,13 +129,32 @@ func TestWindowNarrowsOnlyWhenHeldUp(t *testing.T) {
 }
 
 func TestFeedBuffersForBlockedReader(t *testing.T) {
-	f, deliver := fedFeed(time.Millisecond)
-	for room(f) > 0 && f.unread <= maxUnread {
-		deliver(min(room(f), 1000))
+	first, _ := fedFeed(time.Millisecond)
+	c := first.c
+	blocked := func(want int) *Feed {
+		t.Helper()
+		f := &Feed{c: c}
+		for room(f) > 0 && f.unread <= want {
+			f.add(Result{Status: http.StatusPartialContent, Body: make([]byte, min(room(f), 1000))}, pooled.Buffer{})
+		}
+		if f.unread < want-Window || f.unread > want {
+			t.Fatalf("with %d bytes in the stream, a feed holds %d, want about %d", c.unread, f.unread, want)
+		}
+		return f
 	}
-	if f.unread < maxUnread-Window || f.unread > maxUnread {
-		t.Errorf("it holds %d bytes, want about %d", f.unread, maxUnread)
+	var full []*Feed
+	for range streamUnread / maxUnread {
+		full = append(full, blocked(maxUnread))
 	}
+	blocked(minUnread)
+
+	full[0].cancel(context.Canceled)
+	for range len(full[1].pieces) {
+		_, _ = full[1].Next()
+	}
+	full[2].cancel(context.Canceled)
+	blocked(maxUnread)
+	blocked(maxUnread)
 }
 
 // A piece stays intact while later ones arrive, and then its memory is reused.
