@@ -98,6 +98,9 @@ func (t commitTable) text() string {
 			return text
 		})
 	}
+	if strings.Contains(b.String(), `\*`) {
+		b.WriteString("\n\\* marks cells that are dominated by the nodes sharing CPUs and a disk. They overstate the latency of separate machines.\n")
+	}
 	return b.String()
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -49,5 +50,14 @@ func TestTableWithMissingResults(t *testing.T) {
 	}
 	if got, err := (table{columns: columns, rows: []row{took, memory}}).text(f); err == nil {
 		t.Errorf("got %q, want an error for the missing result", got)
+	}
+}
+
+func TestCommitTableExplainsOnlyItsMarks(t *testing.T) {
+	for cell, want := range map[string]bool{"3.0 / 4.0": false, "3.0 / 4.0 *": true} {
+		table, err := readCommitTable("| network | nodes | clients | limit | wal |\n| zones | 3 | 1 | 2.0 | " + cell + " |\n")
+		if text := table.text(); err != nil || strings.Contains(text, "marks cells") != want {
+			t.Errorf("for %q, got %q, %v; want a footnote: %v", cell, text, err, want)
+		}
 	}
 }
