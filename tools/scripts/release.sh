@@ -52,6 +52,7 @@ if [ "$VERSION" != vX.Y.Z ]; then
 	[ -z "$(git status --porcelain)" ] || fail "commit or remove what git status shows"
 	check_evidence real soak
 	check_evidence virtual simulation
+	! grep -q '"broken":[1-9]' docs/reliability.jsonl || fail "a run in docs/reliability.jsonl has failed: fix its fault, and publish it again"
 fi
 
 # One commit is enough, since no go.sum names our own modules.

@@ -43,6 +43,7 @@ func TestReleaseNeedsEvidenceFromItsFormat(t *testing.T) {
 		{"old simulation", tally(10, 0, current) + tally(0, 20, old), "simulation tested " + old + " with format 1"},
 		{"a part is old", tally(10, 20, current) + tally(10, 0, current, old), "soak tested " + old},
 		{"uncommitted code", tally(10, 20, current+"-dirty"), "not a commit"},
+		{"a failed run", tally(10, 20, current) + `{"tried":{"cuts":{"n":9,"broken":3}}}`, "has failed"},
 		{"no simulation", tally(10, 0, current), "has no simulation"},
 	} {
 		commit("docs/reliability.jsonl", c.published)
