@@ -41,17 +41,20 @@ corruption: ## damage a node's files, and check that it detects the damage: CASE
 
 STORES ?=
 
+check-stores = cd apps/keyval/robustness/external/stores && $(GO) run . -stores '$(STORES)' -dir "$$CLONE/bin/scorecard/stores"
+
 # Takes 40 minutes of processor time for all stores.
 scorecard: ## check the log stores against every rule, and write docs/bench/log-stores.md: STORES=wal,bolt
-	cd apps/keyval/robustness/external/stores && $(GO) run . -stores '$(STORES)' -dir "$$CLONE/bin/scorecard/stores"
+	$(check-stores)
 	cd apps/keyval/robustness/external/stores/page && $(GO) run . $(if $(STORES),-add,-replace) "$$CLONE/bin/scorecard/stores"
 
 TABLE_FLAGS ?=
 
 log-store-table: ## measure all log stores, and write the table of docs/log-stores.md, in six minutes: STORES=mine also checks that store
+	$(if $(STORES),$(check-stores))
 	@sh tools/scripts/measured.sh docs/bench/log-stores.txt 'make $@$(if $(TABLE_FLAGS), TABLE_FLAGS="$(TABLE_FLAGS)")' \
 		$(GO) test -C apps/keyval/robustness/external/stores -tags long -run '^$$' -bench Steady -timeout 0 -steady.value=128 -steady.duration=5s $(TABLE_FLAGS)
-	$(if $(STORES),$(MAKE) scorecard,cd apps/keyval/robustness/external/stores/page && $(GO) run .)
+	cd apps/keyval/robustness/external/stores/page && $(GO) run . $(if $(STORES),-add "$$CLONE/bin/scorecard/stores")
 
 # Takes minutes, because some transports hang, but uses little CPU.
 scorecard-transports: ## check transports against every rule, and write docs/bench/transports.md

@@ -30,9 +30,10 @@ var (
 
 // engines returns the stores on disk without the guard, which the benchmark adds as a node does.
 func engines() map[string]logstore.Opener {
-	all := map[string]logstore.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open, "sqlite": sqlitestore.Open}
+	ours := map[string]logstore.Opener{"bolt": boltstore.Open, "wal": walstore.Open, "pebble": pebblestore.Open, "sqlite": sqlitestore.Open}
+	all := maps.Clone(ours)
 	for _, s := range contestants() {
-		if !s.Volatile && all[strings.TrimSuffix(s.Name, "store")] == nil {
+		if !s.Volatile && ours[strings.TrimSuffix(s.Name, "store")] == nil {
 			all[s.Name] = s.Open
 		}
 	}
