@@ -66,7 +66,7 @@ func TestTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	rows := strings.Split(strings.TrimSpace(got), "\n")[2:]
-	want := []string{"| passes | 0.50 / 12.3 | 0.70 / 12.3 | 4,608 |", "| fails: not recommended | 0.10 / 12.3 | 0.20 / 12.3 | 4,608 |", "| fails: not recommended | – | – | – |"}
+	want := []string{"| passes | 0.50 (0.40–0.90) / 12.3 (12.3–12.3) | 0.70 / 12.3 | 4,608 |", "| fails: not recommended | 0.10 / 12.3 | 0.20 / 12.3 | 4,608 |", "| fails: not recommended | – | – | – |"}
 	if !slices.EqualFunc(rows, want, strings.HasSuffix) {
 		t.Errorf("got %q, want rows that end in %q", rows, want)
 	}

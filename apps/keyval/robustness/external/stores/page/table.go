@@ -58,11 +58,19 @@ func (f figures) median(store, nodes, unit string) float64 {
 const dash = "–"
 
 func (f figures) latency(store, nodes string) string {
-	p50, p99 := f.median(store, nodes, "p50-ms"), f.median(store, nodes, "p99-ms")
-	if math.IsInf(p50, 0) {
+	if math.IsInf(f.median(store, nodes, "p50-ms"), 0) {
 		return dash
 	}
-	return milliseconds(p50) + " / " + milliseconds(p99)
+	return f.withRange(store, nodes, "p50-ms") + " / " + f.withRange(store, nodes, "p99-ms")
+}
+
+// withRange returns a median, and the range of the rounds if there are several.
+func (f figures) withRange(store, nodes, unit string) string {
+	text, all := milliseconds(f.median(store, nodes, unit)), f.rounds[figure{store, nodes, unit}]
+	if len(all) > 1 {
+		text += " (" + milliseconds(slices.Min(all)) + dash + milliseconds(slices.Max(all)) + ")"
+	}
+	return text
 }
 
 func milliseconds(v float64) string {
@@ -131,6 +139,7 @@ func table(stores []logstoretest.Verdict, f figures) (string, error) {
 func (f figures) method() string {
 	return fmt.Sprintf("\nThe verdict is from [tests of Raft's rules, power cuts and disk errors](bench/log-stores.md), which check other people's stores without "+
 		"[keyval's guard](#the-guard). The commit latencies are from one short steady run of [the benchmark](../bench/README.md), with every store behind the guard: "+
-		"1,000 writes of 128 bytes per second, and all nodes on one machine. The bytes are what one of three nodes writes to its disk. A dash marks a store that cannot run. "+
+		"1,000 writes of 128 bytes per second, and all nodes on one machine. They are medians, with the range of the rounds in parentheses. "+
+		"The bytes are what one of three nodes writes to its disk. A dash marks a store that cannot run. "+
 		"`%s` measured this on %s at %s, on %s with %s CPUs.\n", f.header["command"], f.header["date"], f.header["commit"], f.header["cpu"], f.header["cpus"])
 }
