@@ -12,7 +12,7 @@ import (
 
 const (
 	// A feed holds maxUnread for a slow reader, as the buffers of a socket would, so that the reader needs no more
-	// of the node's history. Once all feeds of a stream hold streamUnread, each holds only minUnread.
+	// of the node's history. Once all feeds of a stream hold streamUnread, each holds only its window, or minUnread.
 	minUnread, maxUnread = 256 << 10, maxWindow
 	streamUnread         = 32 << 20
 
