@@ -174,44 +174,6 @@ func TestRouteChangeSparesNearMembers(t *testing.T) {
 	})
 }
 
-// On a busy machine, reports are late for a moment. A fast path is then used fully again at once.
-func TestMeterAfterPauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const rate, trip = 100_000_000, time.Millisecond
-		m, link := NewMeter(new(Uplink).NewPath()), new(server)
-		for i := range 3 {
-			transfer(t, m, link, firstBytes, rate, trip)
-			m.path.uplink.noteQueue() // for another member
-			for m.path.limit() > minBytes {
-				transfer(t, m, link, 1000, rate, 150*time.Millisecond)
-			}
-			transfer(t, m, link, minBytes, rate, 150*time.Millisecond)
-			if took, _ := transfer(t, m, link, rate/10, rate, trip); took > 200*time.Millisecond {
-				t.Fatalf("after pause %d, it took %v, want little more than 100ms", i, took)
-			}
-		}
-	})
-}
-
-// A distant transfer has no round trips to spare, and a delay may last although each report takes little.
-func TestLastingDelayStartsDrain(t *testing.T) {
-	for delay, trips := range map[time.Duration]int{300 * time.Millisecond: 1, 80 * time.Millisecond: 3} {
-		synctest.Test(t, func(t *testing.T) {
-			const rate = 100_000_000
-			m, link := NewMeter(new(Uplink).NewPath()), new(server)
-			transfer(t, m, link, 1000, rate, time.Millisecond)
-			m.path.bytes.Store(minBytes)
-			m.path.uplink.noteQueue()
-			for range trips {
-				transfer(t, m, link, 1000, rate, delay)
-			}
-			if !m.path.uplink.drains() {
-				t.Errorf("%d round trips of %v have started no drain", trips, delay)
-			}
-		})
-	}
-}
-
 // A transfer to a distant peer causes a longer queue than one to a near peer tolerates.
 func TestDistantMeterLeavesAShare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

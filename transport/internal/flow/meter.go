@@ -49,10 +49,6 @@ const (
 	// minQueue is the delay that a transfer may cause on a short path. On a long one, it is half of
 	// the round trip.
 	minQueue = 50 * time.Millisecond
-
-	// A transfer that sends the minimum is starved once it has been delayed for that long. A process
-	// on a busy machine often pauses for less.
-	starvedAfter = 200 * time.Millisecond
 )
 
 // SnapshotTimeout returns how long the receiver of a snapshot may be silent, given how much of it
@@ -83,7 +79,6 @@ type Meter struct {
 	pieces   []piece // not received completely, oldest first
 	inFlight int64
 	base     time.Duration // the delay of a piece on an empty path; 0 if unknown
-	delayed  time.Time     // when the pieces began to be late at the minimum limit; zero if they are not
 	wide     time.Time     // when the limit was last cautiousBytes or more
 }
 
@@ -152,9 +147,7 @@ func (m *Meter) adjust(p *piece, delay time.Duration) {
 		m.path.uplink.noteQueue()
 	}
 	queue := max(minQueue, m.base/2)
-	if limit > minBytes || p.inFlight > minBytes*3/2 || delay <= m.base+queue {
-		m.delayed = time.Time{}
-	} else if m.delayed = cmp.Or(m.delayed, p.sent); time.Since(m.delayed) >= starvedAfter {
+	if limit == minBytes && p.inFlight <= minBytes*3/2 && delay > m.base+queue {
 		m.path.uplink.noteStarved(delay)
 	}
 	fits, grown := int64(float64(p.inFlight)*float64(m.base+queue)/float64(delay)), 2*p.inFlight
