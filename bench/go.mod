@@ -3,13 +3,13 @@ module github.com/forkbikash/keyval/bench
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/raft v1.7.3
 	golang.org/x/perf v0.0.0-20260929162123-406019bb8b68
 	golang.org/x/sys v0.51.0

@@ -4,9 +4,9 @@ go 1.27.0
 
 require (
 	github.com/cespare/xxhash/v2 v2.3.0
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.21.1

@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/transport
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-msgpack/v2 v2.1.5
 	github.com/hashicorp/raft v1.7.3

@@ -8,12 +8,12 @@ require (
 	github.com/KimMachineGun/automemlimit v1.0.2
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/coder/websocket v1.8.17
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/go-logr/logr v1.4.4
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3

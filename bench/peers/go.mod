@@ -3,10 +3,10 @@ module github.com/forkbikash/keyval/bench/peers
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/nats-io/nats.go v1.56.0
 	go.etcd.io/etcd/client/v3 v3.7.5
 	go.etcd.io/etcd/server/v3 v3.7.5
@@ -30,9 +30,9 @@ require (
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect
 	github.com/gofrs/flock v0.13.2 // indirect

@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/custom-transport
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/raft v1.7.3
 )
 
@@ -36,11 +36,11 @@ require (
 	github.com/cpuguy83/go-md2man/v2 v2.0.7 // indirect
 	github.com/dustin/go-humanize v1.1.0 // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-logr/logr v1.4.4 // indirect
 	github.com/go-logr/stdr v1.2.2 // indirect

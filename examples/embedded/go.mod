@@ -3,8 +3,8 @@ module github.com/forkbikash/keyval/examples/embedded
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3
 	github.com/prometheus/client_golang v1.25.0
 )
 
@@ -18,11 +18,11 @@ require (
 	github.com/coreos/go-systemd v0.0.0-20191104093116-d3cd4ed1dbcf // indirect
 	github.com/coreos/pkg v0.0.0-20220810130054-c7d1c02cb6cf // indirect
 	github.com/fatih/color v1.19.0 // indirect
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6 // indirect
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3 // indirect
 	github.com/gofrs/flock v0.13.2 // indirect
 	github.com/hashicorp/go-hclog v1.6.3 // indirect
 	github.com/hashicorp/go-immutable-radix v1.3.0 // indirect

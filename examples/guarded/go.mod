@@ -3,9 +3,9 @@ module github.com/forkbikash/keyval/examples/guarded
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/go-raftchunking v0.7.1
 	github.com/hashicorp/raft v1.7.3

@@ -3,7 +3,7 @@ module github.com/forkbikash/keyval/storage/sqlitestore
 go 1.27.0
 
 require (
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
 	github.com/gofrs/flock v0.13.2
 	github.com/hashicorp/raft v1.7.3
 	modernc.org/sqlite v1.64.0

@@ -7,14 +7,14 @@ require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/coder/websocket v1.8.17
 	github.com/dustin/go-humanize v1.1.0
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage/sqlitestore v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage/sqlitestore v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.7.3
 	github.com/klauspost/compress v1.21.1

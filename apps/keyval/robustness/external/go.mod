@@ -11,14 +11,14 @@ require (
 	github.com/coredns/caddy v1.1.4
 	github.com/coredns/coredns v1.15.0
 	github.com/dgraph-io/badger/v4 v4.9.6
-	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/apps/keyval/robustness v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/bench v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/core v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/logstore v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage v0.0.0-20270110042605-5aa0906681b6
-	github.com/forkbikash/keyval/storage/sqlitestore v0.0.0-20270110042605-5aa0906681b6
+	github.com/forkbikash/keyval/apps/keyval v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/apps/keyval/robustness v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/bench v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/core v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/logstore v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/rafttransport v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage v0.0.0-20270110075203-320a8abdcbb3
+	github.com/forkbikash/keyval/storage/sqlitestore v0.0.0-20270110075203-320a8abdcbb3
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hashicorp/raft-wal v0.4.2
@@ -92,8 +92,8 @@ require (
 	github.com/fatih/color v1.19.0 // indirect
 	github.com/felixge/httpsnoop v1.1.0 // indirect
 	github.com/flynn/go-shlex v0.0.0-20150515145356-3f9db97f8568 // indirect
-	github.com/forkbikash/keyval/client v0.0.0-20270110042605-5aa0906681b6 // indirect
-	github.com/forkbikash/keyval/transport v0.0.0-20270110042605-5aa0906681b6 // indirect
+	github.com/forkbikash/keyval/client v0.0.0-20270110075203-320a8abdcbb3 // indirect
+	github.com/forkbikash/keyval/transport v0.0.0-20270110075203-320a8abdcbb3 // indirect
 	github.com/fxamacker/cbor/v2 v2.9.4 // indirect
 	github.com/getsentry/sentry-go v0.27.0 // indirect
 	github.com/go-errors/errors v1.5.1 // indirect
